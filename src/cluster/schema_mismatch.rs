@@ -37,7 +37,7 @@ pub fn find_mismatches(schema: &Arc<Schema>, tree: &Tree) -> Vec<String> {
 
     let (nothing, index) = (Tree::empty(tree.seed), Index::empty(tree.seed));
     let before =
-        TreeBefore { tree: &DiffBase::new(&nothing), known: Before::Unknown, index: &index };
+        TreeBefore { tree: &DiffBase::new(&nothing), validity: Before::Unknown, index: &index };
     if let Ok(Err(errors)) = settle(schema, before, tree, &|_| Ok(true), &growth::steps()) {
         mismatches.extend(errors.iter().map(|error| with_path(schema, error)));
     }

@@ -374,7 +374,7 @@ impl Engine {
                 self.agent.take_in(now, Input::ForeignMember(at, side))
             }
             PeerEvent::TakenOver { by, fork, side } => {
-                self.agent.take_in(now, Input::TakenOver { by, fork, side })
+                self.agent.take_in(now, Input::TakenOver { by, fork, other_cluster: side })
             }
             PeerEvent::OtherModels { models, texts } => {
                 let file = stored_models::file_of(models.schema_id);

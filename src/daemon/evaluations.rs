@@ -107,7 +107,7 @@ fn run_within_memory(evaluation: &Evaluation, is_stopped: &AtomicBool) -> Result
     let run = || evaluation.run(&Steps::granted_by(&grant));
     if !evaluation.may_be_refused() {
         memory::trim();
-        return if evaluation.ends_without_steps() {
+        return if evaluation.has_outcome_if_stopped() {
             memory::with_growth_limit(run)
         } else {
             run()
@@ -121,7 +121,7 @@ fn run_within_memory(evaluation: &Evaluation, is_stopped: &AtomicBool) -> Result
             Err(NoMemory) => Ok(evaluation.out_of_memory_outcome()),
         }
     };
-    if evaluation.restores() {
+    if evaluation.is_restore() {
         return memory::with_stored_data_limit(run_or_refuse);
     }
     memory::with_growth_limit(run_or_refuse)

@@ -8,7 +8,7 @@ use quorate_cluster::agent::effects::Effects;
 use quorate_cluster::agent::evaluation::Outcome;
 use quorate_cluster::agent::evaluation::queue::EvaluationId;
 use quorate_cluster::agent::input::SnapshotContent;
-use quorate_cluster::agent::input::{AgentStart, Input};
+use quorate_cluster::agent::input::{AgentInit, Input};
 use quorate_cluster::agent::recording::{self, EffectsSummary, Record, RecordingError};
 use quorate_cluster::raft::LogPosition;
 use quorate_model::base::ids::Incarnation;
@@ -40,7 +40,7 @@ impl Deref for RecordedAgent {
 
 impl RecordedAgent {
     /// Creates the agent, and the recording if `file` names one.
-    pub(super) fn new(start: AgentStart, file: Option<&Path>) -> anyhow::Result<Self> {
+    pub(super) fn new(start: AgentInit, file: Option<&Path>) -> anyhow::Result<Self> {
         let recorder = match file {
             Some(file) => Recorder::create(file, &start, RECORDING_BYTES_MAX)
                 .with_context(|| format!("cannot record to {}", file.display()))?,
@@ -92,7 +92,7 @@ impl RecordedAgent {
     /// Returns the last commit index if it is not on the disk yet. After this call, the agent must
     /// get no inputs.
     pub(super) fn unwritten_commit_index(&mut self) -> Option<LogPosition> {
-        self.agent.unwritten_commit_index()
+        self.agent.take_unwritten_commit_index()
     }
 
     /// Adds a record. A recording that cannot continue ends here, but the agent goes on.
@@ -120,7 +120,7 @@ impl Recorder {
     /// Begins a recording of at most `bytes_max` bytes. It takes at most a quarter of the free space,
     /// which the agent may need for its data. An existing file is kept, because it may show the crash
     /// after which the agent was started again. Then there is no new recording.
-    fn create(path: &Path, start: &AgentStart, bytes_max: usize) -> anyhow::Result<Option<Self>> {
+    fn create(path: &Path, start: &AgentInit, bytes_max: usize) -> anyhow::Result<Option<Self>> {
         let file = match File::options().write(true).create_new(true).mode(0o600).open(path) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {
                 tracing::warn!(
@@ -168,7 +168,7 @@ impl Recorder {
 
 #[cfg(test)]
 mod tests {
-    use super::{AgentStart, Input, Now, RecordedAgent, Recorder};
+    use super::{AgentInit, Input, Now, RecordedAgent, Recorder};
     use quorate_cluster::agent::event::{Client, ReplyTo, SessionEvent};
     use quorate_cluster::replay::{Replayed, replay};
     use quorate_model::base::time::{Timestamp, WallTime};
@@ -201,7 +201,7 @@ mod tests {
     fn a_recording_can_be_repeated_also_without_its_last_bytes() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("recording");
-        let start = || AgentStart::for_test(&schema(), 1, &[1]);
+        let start = || AgentInit::for_test(&schema(), 1, &[1]);
         run(&mut RecordedAgent::new(start(), Some(&file)).unwrap());
         let mut recording = std::fs::read(&file).unwrap();
         let all = replay(&recording, None).unwrap();
@@ -216,7 +216,7 @@ mod tests {
     fn a_recording_has_a_limit_and_never_replaces_another() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("recording");
-        let start = AgentStart::for_test(&schema(), 1, &[1]);
+        let start = AgentInit::for_test(&schema(), 1, &[1]);
         let mut recorder = Recorder::create(&file, &start, 1 << 20).unwrap().unwrap();
         let mode = std::fs::metadata(&file).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);

@@ -8,7 +8,7 @@ use quorate_model::base::limits::MEMBERS_MAX;
 pub(crate) const PEER_LAST_ERRORS_MAX: usize = MEMBERS_MAX + 1;
 /// Bytes of a message between members on the prompt connection, which carries short urgent
 /// messages.
-pub(crate) const PEER_PROMPT_BYTES_MAX: usize = 1 << 20;
+pub(crate) const PEER_URGENT_BYTES_MAX: usize = 1 << 20;
 /// Bytes of a message between members on the bulk connection: a request and its envelope.
 pub(crate) const PEER_BULK_BYTES_MAX: usize = LOG_RECORD_BYTES_MAX;
 /// Bytes of the long log entries in one message.
@@ -23,10 +23,10 @@ pub(crate) const PEER_LONG_MESSAGE_BYTES: usize = 1 << 20;
 pub(crate) const PEER_OPENING_BYTES_MAX: usize = 64 << 10;
 /// Bytes that wait to be sent to one member on the prompt connection. Beyond this, messages are
 /// dropped. A single message is always accepted.
-pub(crate) const PEER_PROMPT_QUEUE_BYTES: usize = 4 << 20;
+pub(crate) const PEER_URGENT_QUEUE_BYTES: usize = 4 << 20;
 /// Messages from members on prompt connections that wait for the agent. Beyond this, the node stops
 /// reading from these connections.
-pub(crate) const PEER_PROMPT_EVENTS_MAX: usize = 4096;
+pub(crate) const PEER_URGENT_EVENTS_MAX: usize = 4096;
 /// Messages from members on bulk connections that wait for the agent. Beyond this, the node stops
 /// reading from these connections.
 pub(crate) const PEER_BULK_EVENTS_MAX: usize = 64;

@@ -19,7 +19,7 @@ use super::membership::roster::Roster;
 use super::{PeerEvent, PeerEventSender};
 use crate::limits::{
     COMPUTING_MS_MAX, PEER_BULK_BYTES_MAX, PEER_CLOSE_MS, PEER_HANDSHAKE_MS, PEER_PING_MS,
-    PEER_PROMPT_BYTES_MAX, PEER_PROMPT_QUEUE_BYTES, PEER_WRITE_STALL_MS,
+    PEER_URGENT_BYTES_MAX, PEER_URGENT_QUEUE_BYTES, PEER_WRITE_STALL_MS,
 };
 use crate::runtime::clock;
 use crate::runtime::member_clocks::MemberClocks;
@@ -120,7 +120,7 @@ impl Link {
             identity,
             greeting,
             version,
-            prompt: LaneSender::new(PEER_PROMPT_QUEUE_BYTES),
+            prompt: LaneSender::new(PEER_URGENT_QUEUE_BYTES),
             bulk: LaneSender::new(memory::shares().member_queue()),
             stage: watch::Sender::new(LinkStage::PromptOpen),
             was_closed_by_peer: AtomicBool::new(false),
@@ -246,7 +246,7 @@ impl Links {
                         timestamp::append(&mut bytes);
                     }
                     let is_prompt =
-                        bytes.len() <= PEER_PROMPT_BYTES_MAX && message.lane() == Lane::Urgent;
+                        bytes.len() <= PEER_URGENT_BYTES_MAX && message.lane() == Lane::Urgent;
                     let parcel = EncodedMessage {
                         message: bytes,
                         attachments: message.large_entries().to_vec(),

@@ -18,7 +18,7 @@ use super::takeover::lost_members::{answer_survivor, watch_lost_members};
 use super::{PeerEvent, PeerEventSender, PeerEvents, PeerHandle, SentSnapshots, join};
 use crate::admission::connections::Listener;
 use crate::admission::memory::Owner;
-use crate::limits::{PEER_BULK_EVENTS_MAX, PEER_PROMPT_EVENTS_MAX, PEER_SNAPSHOTS_MAX};
+use crate::limits::{PEER_BULK_EVENTS_MAX, PEER_SNAPSHOTS_MAX, PEER_URGENT_EVENTS_MAX};
 use crate::runtime::clock;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::lock;
@@ -108,7 +108,7 @@ pub(super) struct PeerContext {
 
 /// Returns the interface for the agent, the events for the agent, and the server.
 pub(crate) fn open(settings: PeerSettings) -> (PeerHandle, PeerEvents, PeerServer) {
-    let (prompt, prompt_events) = mpsc::channel(PEER_PROMPT_EVENTS_MAX);
+    let (prompt, prompt_events) = mpsc::channel(PEER_URGENT_EVENTS_MAX);
     let (bulk, bulk_events) = mpsc::channel(PEER_BULK_EVENTS_MAX);
     let events = PeerEventSender { prompt, bulk };
     let roster = Arc::new(Roster::new(settings.members.clone()));

@@ -149,8 +149,8 @@ impl Registry {
             lock(&self.state).known_or_insert(name, &self.signals);
         }
         lock(&self.state).providers.clone_from(&content.providers);
-        lock(&self.state).validators.known.clone_from(&content.validators);
-        lock(&self.state).validators.unlogged_releases.clone_from(&content.released);
+        lock(&self.state).validators.registered.clone_from(&content.validators);
+        lock(&self.state).validators.released_validators.clone_from(&content.released);
 
         let has_replaced_data = content.has_replaced_data;
         let last_write = Mutex::new(LastWrite { content, ..LastWrite::default() });
@@ -245,8 +245,8 @@ impl Registry {
         let linked = records.iter().filter_map(failure).collect();
         let validators = self.validators();
         FileContent {
-            validators: validators.known,
-            released: validators.unlogged_releases,
+            validators: validators.registered,
+            released: validators.released_validators,
             lineage: file.lineage.clone(),
             incarnation: file.incarnation,
             applications,

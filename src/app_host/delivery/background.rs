@@ -106,7 +106,7 @@ async fn maintain_file(applications: &Registry, agent: &AgentHandle) {
     let mut had_any = false;
     loop {
         if std::mem::replace(&mut had_any, applications.has_any()) || had_any {
-            applications.copy_unlogged_releases(agent);
+            applications.copy_released_validators(agent);
             let (applications, oldest) = (applications.clone(), agent.view().oldest_revision);
             // The write reports its own errors.
             drop(spawn_blocking(move || applications.store_if_changed(oldest)).await);

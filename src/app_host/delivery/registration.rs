@@ -137,7 +137,7 @@ impl RegistryState {
             return Err(RequestError::new(ErrorType::Protocol, ErrorTag::InUse, message));
         }
 
-        let validators = &self.validators.known;
+        let validators = &self.validators.registered;
         if validators.len() >= APPLICATION_RECORDS_MAX
             && !validators.contains_key(name)
             && attach.validator_options().is_some()

@@ -293,7 +293,7 @@ impl RegistryState {
         if self.known.len() >= APPLICATION_RECORDS_MAX {
             let removable = self.known.values().filter(|known| known.is_removable());
             let removable =
-                removable.filter(|it| !self.validators.known.contains_key(&it.record.name));
+                removable.filter(|it| !self.validators.registered.contains_key(&it.record.name));
             let oldest = removable.min_by_key(|known| known.record.update(|it| it.since));
             if let Some(name) = oldest.map(|known| known.record.name.clone()) {
                 self.known.remove(&name);

@@ -15,8 +15,8 @@ impl Registry {
     /// Forgets the validators with these names, and remembers none of them again.
     pub(crate) fn retire(&self, names: &[String]) {
         let mut state = lock(&self.state);
-        state.validators.retired = names.iter().cloned().collect();
-        state.validators.known.retain(|name, _| !names.contains(name));
+        state.validators.retired_validators = names.iter().cloned().collect();
+        state.validators.registered.retain(|name, _| !names.contains(name));
         state.known.retain(|name, known| !names.contains(name) || !known.is_removable());
     }
 
@@ -28,18 +28,19 @@ impl Registry {
     /// Remembers a validator, or forgets one without options. Returns whether anything has changed.
     pub(crate) fn set_validator(&self, name: &str, options: Option<&ValidatorOptions>) -> bool {
         let validators = &mut lock(&self.state).validators;
-        match options.filter(|_| !validators.retired.contains(name)) {
+        match options.filter(|_| !validators.retired_validators.contains(name)) {
             Some(options) => {
-                validators.known.insert(name.to_owned(), options.clone()).as_ref() != Some(options)
+                validators.registered.insert(name.to_owned(), options.clone()).as_ref()
+                    != Some(options)
             }
-            None => validators.known.remove(name).is_some(),
+            None => validators.registered.remove(name).is_some(),
         }
     }
 
     /// Records the releases that only the memory of the agent has.
-    pub(crate) fn copy_unlogged_releases(&self, agent: &AgentHandle) {
+    pub(crate) fn copy_released_validators(&self, agent: &AgentHandle) {
         // The lock comes first, so that an older view cannot replace a newer one.
         let mut state = lock(&self.state);
-        state.validators.unlogged_releases.clone_from(&agent.view().unlogged_releases);
+        state.validators.released_validators.clone_from(&agent.view().released_validators);
     }
 }

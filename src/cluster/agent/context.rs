@@ -1,7 +1,7 @@
 //! The context that all roles of the agent share.
 
 use crate::agent::core::Core;
-use crate::agent::input::AgentStart;
+use crate::agent::input::AgentInit;
 use crate::agent::pair::Pairing;
 use crate::agent::peers::Peers;
 use crate::raft::RaftStartError;
@@ -22,10 +22,11 @@ impl AgentContext {
     ///
     /// # Errors
     /// If the log contradicts itself.
-    pub(super) fn new(start: AgentStart) -> Result<Self, RaftStartError> {
-        let vacated = start.parameters.models.switch_record.and_then(|record| record.vacated);
-        let core = Core::new(start)?;
-        Ok(Self { core, peers: Peers::new(vacated), pair: Pairing::default() })
+    pub(super) fn new(init: AgentInit) -> Result<Self, RaftStartError> {
+        let vacated_term =
+            init.parameters.models.switch_record.and_then(|record| record.vacated_term);
+        let core = Core::new(init)?;
+        Ok(Self { core, peers: Peers::new(vacated_term), pair: Pairing::default() })
     }
 }
 

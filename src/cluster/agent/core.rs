@@ -5,7 +5,7 @@ use crate::agent::effects::Effects;
 use crate::agent::evaluation::member_views::Indexes;
 use crate::agent::evaluation::queue::Evaluations;
 use crate::agent::event::{Answer, ReplyTo};
-use crate::agent::input::AgentStart;
+use crate::agent::input::AgentInit;
 use crate::agent::member::previews::Previews;
 use crate::agent::request::access_control::RightsCache;
 use crate::agent::request::origin::Origin;
@@ -72,7 +72,7 @@ pub(super) struct Core {
     pub(super) own_validator_statuses: Vec<ValidatorStatus>,
     /// The log index of the last commit that started or extended the pending confirmed commit, and
     /// the time at which this node applied it.
-    pub(super) confirmed_since: Option<(LogIndex, Timestamp)>,
+    pub(super) confirm_timer: Option<(LogIndex, Timestamp)>,
     /// True while the member role applies no entries, because its data differ from the log.
     pub(super) is_diverged: bool,
     pub(super) switchover: Switchover,
@@ -121,8 +121,8 @@ impl Core {
     ///
     /// # Errors
     /// If the log contradicts itself.
-    pub(super) fn new(start: AgentStart) -> Result<Self, RaftStartError> {
-        let AgentStart {
+    pub(super) fn new(init: AgentInit) -> Result<Self, RaftStartError> {
+        let AgentInit {
             schema,
             parameters,
             raft,
@@ -132,7 +132,7 @@ impl Core {
             find_mismatches,
             rules,
             ..
-        } = start;
+        } = init;
         let applied = log.base();
         let seed = state.running.shared.seed;
 
@@ -145,7 +145,7 @@ impl Core {
 
         Ok(Self {
             now: Now { monotonic: Timestamp(0), wall: WallTime(0) },
-            candidate_losses: CandidateLosses::new(parameters.models.kept.had_edits),
+            candidate_losses: CandidateLosses::new(parameters.models.carried_over.had_edits),
             switchover: Switchover::new(
                 parameters.incarnation,
                 schema.schema_id,
@@ -171,7 +171,7 @@ impl Core {
             origin: Origin::new(),
             own_verdicts: VecDeque::new(),
             own_validator_statuses: Vec::new(),
-            confirmed_since: None,
+            confirm_timer: None,
             is_diverged: false,
             rights_cache: RightsCache::default(),
             view_is_stale: true,
@@ -238,8 +238,8 @@ impl Core {
 
     /// Returns the `generation` of the pending confirmed commit, and the milliseconds since this
     /// node applied the entry with this index.
-    pub(super) fn confirmed_age(&self, now: Now) -> Option<(LogIndex, u64)> {
-        let (generation, since) = self.confirmed_since?;
+    pub(super) fn confirmed_commit_age(&self, now: Now) -> Option<(LogIndex, u64)> {
+        let (generation, since) = self.confirm_timer?;
         Some((generation, now.monotonic.ms_since(since)))
     }
 }

@@ -208,7 +208,8 @@ pub struct RejoinRequest {
 pub struct ModelSwitchRecord {
     pub models: ServedModels,
     /// The latest term whose virtual addresses are gone for good.
-    pub(crate) vacated: Option<Term>,
+    #[serde(rename = "vacated")]
+    pub(crate) vacated_term: Option<Term>,
     /// True if this member has ordered the switch.
     pub(crate) was_leader: bool,
     #[serde(default)]
@@ -401,7 +402,7 @@ const ORDER: [EffectKind; 20] = [
 pub(crate) const KINDS: usize = ORDER.len();
 
 /// Returns `ORDER`, but breaks the rules that the simulator has disabled.
-fn order(rules: Rules) -> [EffectKind; ORDER.len()] {
+fn effect_order(rules: Rules) -> [EffectKind; ORDER.len()] {
     let mut order = ORDER;
     if !rules.hold(Rule::DurableBeforePersisted) {
         move_before(&mut order, EffectKind::Flush, EffectKind::Fatal);
@@ -430,7 +431,7 @@ pub(crate) struct EffectRunner {
     effects: Effects,
     long_write: Option<Persist>,
     remaining: std::array::IntoIter<EffectKind, { ORDER.len() }>,
-    wrote: bool,
+    has_written: bool,
 }
 
 impl Effects {
@@ -445,14 +446,19 @@ impl Effects {
         while runner.remaining() > 0 {
             runner.step(env)?;
         }
-        Ok(runner.wrote())
+        Ok(runner.has_written())
     }
 
     /// Returns an `EffectRunner` that carries out the effects one kind at a time.
     pub(crate) fn into_runner(mut self, rules: Rules) -> EffectRunner {
         let long_write = self.persist.pop_if(|last| last.is_long);
-        let wrote = !self.persist.is_empty() || self.flush.is_some();
-        EffectRunner { effects: self, long_write, remaining: order(rules).into_iter(), wrote }
+        let has_written = !self.persist.is_empty() || self.flush.is_some();
+        EffectRunner {
+            effects: self,
+            long_write,
+            remaining: effect_order(rules).into_iter(),
+            has_written,
+        }
     }
 }
 
@@ -464,8 +470,8 @@ impl EffectRunner {
 
     /// Returns whether the effects contain a write to the disk that can be complete at the end. Then
     /// there may be more effects.
-    pub(crate) fn wrote(&self) -> bool {
-        self.wrote
+    pub(crate) fn has_written(&self) -> bool {
+        self.has_written
     }
 
     /// Carries out the effects of the next kind.

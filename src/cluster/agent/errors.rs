@@ -17,7 +17,7 @@ use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::NodeId;
 
 /// The reason for a refusal in the name of a required application.
-pub(super) const APPLICATION_AWAY: &str = "this application is required for these data, but it is not running or does \
+pub(super) const APPLICATION_ABSENT: &str = "this application is required for these data, but it is not running or does \
                     not answer";
 
 fn protocol_error(tag: ErrorTag, message: impl Into<String>) -> RequestError {
@@ -192,7 +192,7 @@ pub(super) fn outcome_forgotten(window_s: u64) -> RequestError {
 
 /// Returns the error for a request that arrives after it was closed, for example because its origin
 /// has restarted. It cannot take effect any more (PROTOCOL F3).
-pub(super) fn expired(txid: TxId) -> RequestError {
+pub(super) fn request_expired(txid: TxId) -> RequestError {
     operation_failed(format!("transaction {txid} has expired"))
 }
 
@@ -248,7 +248,7 @@ pub(super) fn not_ready() -> RequestError {
     resource_denied("quorate:not-ready", "the node is starting")
 }
 
-pub(super) fn switching() -> RequestError {
+pub(super) fn switching_models() -> RequestError {
     resource_denied(
         "quorate:not-ready",
         "the cluster switches to new YANG modules, and has not carried out this request: connect again, and repeat it",
@@ -362,7 +362,7 @@ pub(super) fn not_upgraded(what: &str) -> RequestError {
 }
 
 /// Returns the error for a change that a participant has refused.
-pub(super) fn refused(member: &str, participant: &str, reason: &str) -> RequestError {
+pub(super) fn participant_refused(member: &str, participant: &str, reason: &str) -> RequestError {
     let quorate = |element: &'static str, text: &str| ErrorInfo::Quorate {
         element: element.into(),
         text: text.to_owned(),
@@ -416,13 +416,13 @@ pub(super) fn release_of_required(rpc: Option<NodeId>) -> RequestError {
 
 /// Returns whether an error says nothing about the change itself, so that it may succeed later.
 pub(super) fn is_transient(error: &RequestError) -> bool {
-    let nobody_decided = |info: &ErrorInfo| {
+    let is_without_verdict = |info: &ErrorInfo| {
         let ErrorInfo::Quorate { element, text } = info else { return false };
-        matches!((&**element, &**text), ("participant", "") | ("reason", APPLICATION_AWAY))
+        matches!((&**element, &**text), ("participant", "") | ("reason", APPLICATION_ABSENT))
     };
     matches!(error.tag, ErrorTag::InUse | ErrorTag::ResourceDenied)
         || error.is(AppTag::OutcomeUnknown)
-        || error.info.iter().any(nobody_decided)
+        || error.info.iter().any(is_without_verdict)
 }
 
 /// The reason why a required application that follows a converted copy refuses a change (PROTOCOL K6).
@@ -439,6 +439,6 @@ mod tests {
     fn the_reason_for_an_absent_application_stays() {
         let released =
             "this application is required for these data, but it is not running or does not answer";
-        assert_eq!(super::APPLICATION_AWAY, released);
+        assert_eq!(super::APPLICATION_ABSENT, released);
     }
 }

@@ -30,7 +30,7 @@ pub struct SnapshotContent {
 }
 
 /// The data with which an agent starts.
-pub struct AgentStart {
+pub struct AgentInit {
     pub schema: Arc<Schema>,
     pub parameters: Parameters,
     pub raft: RaftConfig,
@@ -85,7 +85,7 @@ pub enum Input {
     TakenOver {
         by: Incarnation,
         fork: Option<Fork>,
-        side: Option<OtherCluster>,
+        other_cluster: Option<OtherCluster>,
     },
     /// A member serves these models, and this node has their texts.
     OtherModels(ServedModels),
@@ -116,11 +116,15 @@ impl Agent {
             Input::PeerRefused { peer, why } => {
                 Peers::record_refusal(&mut self.ctx.core, peer, why)
             }
-            Input::TakenOver { by, fork, side } => self.on_taken_over(by, fork, side),
+            Input::TakenOver { by, fork, other_cluster } => {
+                self.on_taken_over(by, fork, other_cluster)
+            }
             Input::OtherModels(models) => self
                 .serve_other_models(ModelSwitchRecord { models, ..ModelSwitchRecord::default() }),
             Input::DryRun(result) => self.ctx.switchover.on_dry_run_done(now.monotonic, result),
-            Input::ForeignMember(address, side) => self.on_foreign_member(address, side),
+            Input::ForeignMember(address, other_cluster) => {
+                self.on_foreign_member(address, other_cluster)
+            }
             Input::SessionlessRead => self.ctx.peers.record_sessionless_read(&self.ctx.core),
             Input::UnknownPeer(peer) => self.ctx.peers.on_unknown_member(&mut self.ctx.core, peer),
             Input::SnapshotSent(to, delivery) => self.on_snapshot_sent(now, to, delivery),
@@ -135,7 +139,7 @@ impl Agent {
             Input::Persisted(number) => self.persisted(number),
             Input::Measured(measured) => self.member.record_measurement(&mut self.ctx, measured),
             Input::FreeSpace(free_space) => self.set_free_space(free_space),
-            Input::SetAside(files) => self.ctx.set_aside(files),
+            Input::SetAside(files) => self.ctx.record_set_aside(files),
             Input::Tick => self.tick(now),
             Input::PrepareShutdown => {
                 self.member.prepare_to_stop();
@@ -147,7 +151,7 @@ impl Agent {
 }
 
 #[cfg(any(test, feature = "testing"))]
-impl AgentStart {
+impl AgentInit {
     /// Returns the first start of a member in a cluster of these voters, without any data.
     #[allow(clippy::unwrap_used, reason = "only tests call this function")]
     pub fn for_test(schema: &Arc<Schema>, id: u64, voters: &[u64]) -> Self {
@@ -183,13 +187,13 @@ impl AgentStart {
                 host_keys: Arc::default(),
                 preference: 0,
                 session_lease_ms: 30_000,
-                initial: None,
+                initial_config: None,
                 startup: None,
                 awaits_configuration: false,
                 provisional: Vec::new(),
                 last_logged_line: 0,
                 participants: Vec::new(),
-                required: Vec::new(),
+                required_applications: Vec::new(),
                 validators: Arc::default(),
                 inline_steps_max: quorate_model::base::limits::EVALUATION_STEPS_AT_ONCE,
             },

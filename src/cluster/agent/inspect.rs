@@ -21,16 +21,16 @@ pub(crate) struct Inspection<'a> {
     /// The voters and learners after the applied entries.
     pub(crate) conf_state: ConfState,
     /// True if this node is the leader and has applied everything before its term.
-    pub(crate) has_head: bool,
+    pub(crate) is_active_leader: bool,
     /// True if this card of a pair may fence its partner.
     pub(crate) is_armed: bool,
     /// The term of the validation request that the participants of this node answer, or for which
     /// they have prepared a change.
     pub(crate) validation_term: Option<Term>,
     /// The number of requests without an outcome.
-    pub(crate) pending: usize,
+    pub(crate) pending_count: usize,
     /// The members to which this node has a connection.
-    pub(crate) connected: &'a BTreeSet<Incarnation>,
+    pub(crate) connected_peers: &'a BTreeSet<Incarnation>,
 }
 
 impl Agent {
@@ -86,11 +86,11 @@ impl Agent {
             term: self.ctx.node.term(),
             leader_term: self.ctx.node.is_leader().then(|| self.ctx.node.term()),
             conf_state: self.ctx.node.conf_state(),
-            has_head: self.ctx.head.state().is_some(),
+            is_active_leader: self.ctx.head.state().is_some(),
             is_armed: self.ctx.pair.is_armed(&self.ctx.core),
             validation_term: self.member.newest_validation_term(),
-            pending: self.session.pending_ids().len(),
-            connected: self.ctx.peers.connected(),
+            pending_count: self.session.pending_ids().len(),
+            connected_peers: self.ctx.peers.connected(),
         }
     }
 }

@@ -44,13 +44,13 @@ use crate::agent::effects::{Effects, Persist};
 use crate::agent::evaluation::Outcome;
 use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::evaluation::queue::EvaluationId;
-use crate::agent::input::AgentStart;
+use crate::agent::input::AgentInit;
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::timeouts::rollback_deadline;
 use crate::agent::member::MemberRole;
 use crate::agent::member::log_writes::is_long_write;
 use crate::agent::member::participants::Participants;
-use crate::agent::request::validation::RequiredData;
+use crate::agent::request::validation::RequiredPaths;
 use crate::agent::session::SessionRole;
 use crate::agent::sharing::{ShareEvent, Sharing};
 use crate::raft::{RaftStartError, Ready};
@@ -70,7 +70,7 @@ pub struct Agent {
     leader: LeaderRole,
     member: MemberRole,
     sharing: Sharing,
-    /// The term and the leader that `check_leader_change` has seen last.
+    /// The term and the leader that `poll_leader_change` has seen last.
     last_seen_leader: (Term, Option<Incarnation>),
     /// True if the last effects have applied stored entries, before any leader was known.
     has_replayed: bool,
@@ -83,14 +83,14 @@ impl Agent {
     ///
     /// # Errors
     /// If the log contradicts itself.
-    pub fn new(mut start: AgentStart) -> Result<Self, RaftStartError> {
-        let conversion = start.conversion.take();
-        let copies = std::mem::take(&mut start.parameters.models.kept.copies);
-        let ctx = AgentContext::new(start)?;
+    pub fn new(mut init: AgentInit) -> Result<Self, RaftStartError> {
+        let conversion = init.conversion.take();
+        let copies = std::mem::take(&mut init.parameters.models.carried_over.copies);
+        let ctx = AgentContext::new(init)?;
         let parameters = &ctx.parameters;
 
-        let required = parameters.required.iter().map(|application| {
-            (application.name.clone(), RequiredData::new(&ctx.schema, &application.paths))
+        let required = parameters.required_applications.iter().map(|application| {
+            (application.name.clone(), RequiredPaths::new(&ctx.schema, &application.paths))
         });
         let participants = Participants::new(parameters.participants.clone(), required.collect());
 
@@ -120,18 +120,18 @@ impl Agent {
         self.route_events();
 
         self.ctx.poll_witness_role();
-        let own = self.member.condition(&self.ctx);
+        let condition = self.member.condition(&self.ctx);
         if self.ctx.pair.awaits_partner() {
             self.ctx.peers.skip_ticks(now);
         }
-        self.ctx.peers.tick_raft(&mut self.ctx.core, own);
-        self.leader.check_validation_timeouts(&mut self.ctx);
+        self.ctx.peers.tick_raft(&mut self.ctx.core, condition);
+        self.leader.expire_validations(&mut self.ctx);
         self.route_events();
 
         self.member.expire_calls(&mut self.ctx);
         self.route_events();
 
-        self.check_leader_change();
+        self.poll_leader_change();
         self.session.retry_or_expire_pending(&mut self.ctx);
         self.route_events();
 
@@ -143,10 +143,10 @@ impl Agent {
         self.route_events();
 
         self.session.expire_reads(&mut self.ctx);
-        self.check_divergence();
+        self.poll_divergence();
         self.member.poll_low_space(&mut self.ctx);
-        let own = self.member.condition(&self.ctx);
-        if let Some(silent) = self.ctx.peers.poll_links(&mut self.ctx.core, own) {
+        let condition = self.member.condition(&self.ctx);
+        if let Some(silent) = self.ctx.peers.poll_links(&mut self.ctx.core, condition) {
             self.leader.record_silent(now.monotonic, silent.into_iter());
         }
 
@@ -206,10 +206,10 @@ impl Agent {
         debug_assert!(self.ctx.role_events.is_empty(), "each input passes its notices on");
         self.reset_leaderless_timer();
         if self.ctx.parameters.seeds.is_pair() {
-            let own = self.member.condition(&self.ctx);
-            self.ctx.pair.poll(&mut self.ctx.core, &mut self.ctx.peers, own);
-            self.start_alone_if_due();
-            self.check_leader_change();
+            let condition = self.member.condition(&self.ctx);
+            self.ctx.pair.poll(&mut self.ctx.core, &mut self.ctx.peers, condition);
+            self.poll_partner_wait();
+            self.poll_leader_change();
         }
         self.run_deferred_work();
         self.resume_after_startup_load();
@@ -218,8 +218,8 @@ impl Agent {
             && let Some(ready) = self.ctx.node.ready()
         {
             self.handle_ready(ready);
-            self.check_leader_change();
-            self.ctx.campaign_if_alone();
+            self.poll_leader_change();
+            self.ctx.campaign_if_sole_voter();
             self.run_housekeeping();
             self.try_become_ready();
             self.run_deferred_work();
@@ -249,8 +249,8 @@ impl Agent {
         }
 
         self.member.preview_entries(&mut self.ctx);
-        let own = self.member.condition(&self.ctx);
-        self.ctx.peers.publish(&mut self.ctx.core, &self.ctx.pair, own);
+        let condition = self.member.condition(&self.ctx);
+        self.ctx.peers.publish(&mut self.ctx.core, &self.ctx.pair, condition);
         self.member.report_quarantine(&mut self.ctx);
         self.ctx.pair.send_report(&mut self.ctx.core, &self.ctx.peers);
         self.member.take_finished_effects(&mut self.ctx)
@@ -278,8 +278,8 @@ impl Agent {
             // The verdicts of this member have waited until now, so that one validation never ends
             // while another one is being started.
             while let Some((request_id, verdict)) = self.ctx.own_verdicts.pop_front() {
-                let own = self.ctx.parameters.incarnation;
-                self.leader.on_verdict(&mut self.ctx, own, request_id, verdict);
+                let own_id = self.ctx.parameters.incarnation;
+                self.leader.on_verdict(&mut self.ctx, own_id, request_id, verdict);
                 self.route_events();
             }
         }
@@ -340,7 +340,7 @@ impl Agent {
         }
 
         if self.member.hand_over_if_overloaded(&mut self.ctx) {
-            self.check_leader_change();
+            self.poll_leader_change();
         }
 
         self.leader.run_housekeeping(&mut self.ctx);
@@ -369,6 +369,6 @@ impl Agent {
             None => {}
         }
         self.route_events();
-        self.check_leader_change();
+        self.poll_leader_change();
     }
 }

@@ -61,7 +61,7 @@ pub struct Parameters {
     /// that member's sessions.
     pub session_lease_ms: u64,
     /// The initial configuration for an empty running datastore.
-    pub initial: Option<Edit>,
+    pub initial_config: Option<Edit>,
     /// The content that running gets at this start, if there is a startup datastore of its own.
     pub startup: Option<Edit>,
     /// True if NETCONF stays closed until running has its first configuration.
@@ -73,7 +73,7 @@ pub struct Parameters {
     /// The participants on this node, by number.
     pub participants: Vec<LocalParticipant>,
     /// The applications without which some data must not change.
-    pub required: Vec<RequiredApplication>,
+    pub required_applications: Vec<RequiredApplication>,
     pub validators: Arc<super::OwnValidators>,
     /// The number of computation steps that an evaluation may take on the agent's thread. A longer
     /// evaluation runs on a thread of its own.
@@ -91,12 +91,12 @@ pub struct ModelParameters {
     /// The last `Effects::models` of an earlier boot.
     pub switch_record: Option<ModelSwitchRecord>,
     /// Models that this node should serve, but cannot compile.
-    pub unusable: Option<Digest>,
+    pub unusable_models: Option<Digest>,
     /// True if only a command may begin a switch.
     pub is_manual: bool,
     /// True if this node cannot convert the data as the switch has promised. As the first leader, it takes the switch back.
     pub cannot_convert: bool,
-    pub kept: KeptAcrossSwitch,
+    pub carried_over: KeptAcrossSwitch,
 }
 
 /// The data in the memory of an agent that the agent with the next models needs.
@@ -121,7 +121,7 @@ pub struct SeedParameters {
     /// The time for which this card waits for its partner before it leads alone (PROTOCOL P10).
     pub partner_wait_ms: Option<u64>,
     /// The partner without which it has taken over by itself, until the alarm about that ends.
-    pub started_without: Option<SmolStr>,
+    pub absent_partner: Option<SmolStr>,
 }
 
 impl SeedParameters {

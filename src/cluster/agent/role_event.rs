@@ -38,9 +38,9 @@ pub(super) enum RoleEvent {
     /// The request for the provisional change has its outcome.
     ProvisionalDecided(Result<(), Vec<RequestError>>),
     /// An operator has released an application without a log entry.
-    ReleasedUnlogged,
+    ReleasedLocally,
     /// A session has changed the data that a provisional change can have.
-    OwnDataChanged,
+    LocalDataChanged,
 
     // From the leader.
     /// A change is in the log of this leader.

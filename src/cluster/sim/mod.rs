@@ -308,7 +308,7 @@ impl World {
                 return Some(format!("{n} does not know that it was removed"));
             }
             let Some(life) = &node.life else { return Some(format!("{n} is down")) };
-            let pending = life.agent.inspect().pending;
+            let pending = life.agent.inspect().pending_count;
             (pending > 0 || !life.ready)
                 .then(|| format!("{n} has {pending} open requests, ready: {}", life.ready))
         })

@@ -62,8 +62,9 @@ impl Engine {
 
         // The connections to members can send requests too, so they are gone by then.
         let is_unused = inbox.requests.is_closed() && inbox.requests.is_empty();
-        let may_end =
-            self.agent.may_shut_down() && !self.agent.owes_release() && !self.long_writes.is_busy();
+        let may_end = self.agent.may_shut_down()
+            && !self.agent.owes_hook_release()
+            && !self.long_writes.is_busy();
         Ok(may_end || is_late || is_unused)
     }
 }

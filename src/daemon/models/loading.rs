@@ -140,7 +140,7 @@ pub(in crate::daemon) fn unsupported_warning(
 pub(in crate::daemon) fn warn_of_requirements(schema: &Schema, nothing: &Tree) {
     let index = Index::empty(nothing.seed);
     let before =
-        TreeBefore { tree: &DiffBase::new(nothing), known: Before::Unknown, index: &index };
+        TreeBefore { tree: &DiffBase::new(nothing), validity: Before::Unknown, index: &index };
     let steps = Steps::only(VALIDATION_STEPS_MAX);
     let Ok(Err(errors)) = settle(schema, before, nothing, &|_| Ok(true), &steps) else { return };
     for DataError { path, message, .. } in errors {

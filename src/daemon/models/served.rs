@@ -110,7 +110,7 @@ impl NodeModels {
         ModelParameters {
             offer,
             switch_record: read_note(disk),
-            unusable: self.unusable,
+            unusable_models: self.unusable,
             ..ModelParameters::default()
         }
     }

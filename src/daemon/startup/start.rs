@@ -36,7 +36,7 @@ use crate::service::auth::hashing::new_hash_text;
 use crate::service::events::{EventStream, EventWriter};
 use anyhow::Context;
 use quorate_cluster::agent::effects::MemberList;
-use quorate_cluster::agent::input::AgentStart;
+use quorate_cluster::agent::input::AgentInit;
 use quorate_cluster::agent::member::participants::LocalParticipant;
 use quorate_cluster::agent::{ModelParameters, Parameters};
 use quorate_cluster::level;
@@ -207,7 +207,7 @@ pub(crate) fn start(
         // The partner can have started alone only while this card was off.
         let is_cold = !has_taken_over && ended.is_none() && last_index > LogIndex(0);
         seeds.partner_wait_ms = lone_start::read_wait(&settings.data_dir).filter(|_| is_cold);
-        seeds.started_without = lone_start::read_alarm(&*disk).map(Into::into);
+        seeds.absent_partner = lone_start::read_alarm(&*disk).map(Into::into);
     }
     let (answers, hook_answers) = mpsc::channel(PARTICIPANTS_MAX);
     let applications =
@@ -235,13 +235,13 @@ pub(crate) fn start(
         host_keys: Arc::new(host_keys),
         preference: settings.cluster.preference,
         session_lease_ms: settings.cluster.session_lease_s.saturating_mul(1000),
-        initial,
+        initial_config: initial,
         startup,
         awaits_configuration: settings.applications.first_configuration,
         provisional: crate::daemon::provisional::read(&*disk)?,
         last_logged_line: writer.fed_line(),
         participants: registrations,
-        required,
+        required_applications: required,
         validators: Arc::new(applications.validators()),
         inline_steps_max: EVALUATION_STEPS_AT_ONCE,
         compared_settings: settings.common(),
@@ -249,11 +249,11 @@ pub(crate) fn start(
         models: ModelParameters {
             is_manual: settings.model_switch == ModelSwitch::Manual,
             cannot_convert,
-            kept: ended.map(|ended| ended.kept_for(schema)).unwrap_or_default(),
+            carried_over: ended.map(|ended| ended.kept_for(schema)).unwrap_or_default(),
             ..models.parameters(&*disk)
         },
     };
-    let start = AgentStart {
+    let start = AgentInit {
         schema: Arc::clone(schema),
         parameters,
         raft: node_config(&identity, Timing::new(settings.cluster.round_trip_ms))?,
@@ -502,7 +502,7 @@ fn view_of(state: &State, own: Incarnation, datastores: Datastores) -> View {
         shares_candidate: false,
         host_keys: None,
         web_logins: state.web_logins.clone(),
-        unlogged_releases: Default::default(),
+        released_validators: Default::default(),
         startup: None,
         web_origin: None,
         versions: None,

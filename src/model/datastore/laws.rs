@@ -471,7 +471,7 @@ fn every_node_that_edits_have_created_is_explicit() {
     for seed in 0..ROUNDS {
         let mut random = RandomEdits { schema: &schema, dice: Dice(seed), operations: 3 };
         let mut tree = Tree::empty(Seed::default());
-        let mut explicit = ExplicitData::nothing(tree.seed);
+        let mut explicit = ExplicitData::empty(tree.seed);
         for _ in 0..6 {
             let edit = random.edit();
             let Ok(edited) = apply_edit(&schema, &tree, &edit) else { continue };

@@ -144,7 +144,7 @@ pub fn view() -> View {
         shares_candidate: false,
         host_keys: None,
         web_logins: Default::default(),
-        unlogged_releases: Default::default(),
+        released_validators: Default::default(),
         startup: None,
         web_origin: None,
         versions: None,

@@ -2,8 +2,8 @@
 
 use super::{LaneError, READ_BYTES};
 use crate::limits::{
-    PEER_BULK_BYTES_MAX, PEER_LARGE_BYTES_MAX, PEER_LONG_MESSAGE_BYTES, PEER_PROMPT_BYTES_MAX,
-    PEER_UNCOUNTED_BYTES,
+    PEER_BULK_BYTES_MAX, PEER_LARGE_BYTES_MAX, PEER_LONG_MESSAGE_BYTES, PEER_UNCOUNTED_BYTES,
+    PEER_URGENT_BYTES_MAX,
 };
 use crate::peer::LargeEntryPermit;
 use crate::peer::frame::{self, FrameError, FrameHeader};
@@ -55,7 +55,7 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
         frame_received: Arc<Notify>,
     ) -> Self {
         let (limit, attachments_limit) = match lane {
-            Lane::Urgent => (PEER_PROMPT_BYTES_MAX, 0),
+            Lane::Urgent => (PEER_URGENT_BYTES_MAX, 0),
             Lane::Bulk => (PEER_BULK_BYTES_MAX, PEER_LARGE_BYTES_MAX),
         };
         let queue_bytes_max = memory::shares().member_queue();

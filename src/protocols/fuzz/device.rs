@@ -92,7 +92,7 @@ impl Device {
     }
 
     fn validate(&self, after: &Tree, known: Before, index: &Index) -> Settled {
-        let before = TreeBefore { tree: &DiffBase::new(&self.running), known, index };
+        let before = TreeBefore { tree: &DiffBase::new(&self.running), validity: known, index };
         settle(&self.schema, before, after, &|_| Ok(false), &Steps::only(u64::MAX)).unwrap()
     }
 

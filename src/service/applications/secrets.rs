@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 /// Remembers the secrets in an edit, for the reply to a veto. That may come with a later commit.
 pub(in crate::service) async fn remember_sent_secrets(session: &ClientSession, edit: &mut Edit) {
-    if edit.count(&Steps::only(SHORT_FILTER_STEPS)).is_ok() {
+    if edit.charge_steps(&Steps::only(SHORT_FILTER_STEPS)).is_ok() {
         let mut sent = lock(&session.sent_secrets);
         return edit.each_secret(session.schema(), &mut |value| sent.insert(value));
     }

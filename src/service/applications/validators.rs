@@ -29,7 +29,7 @@ impl SessionService {
 
     /// Makes the memory of the applications durable, with the releases that the log cannot hold.
     pub(in crate::service) async fn store_applications(&self) {
-        self.applications.copy_unlogged_releases(&self.agent);
+        self.applications.copy_released_validators(&self.agent);
 
         let applications = self.applications.clone();
         // The write reports its own errors.

@@ -84,7 +84,7 @@ impl Agent {
             }
         }
         self.route_events();
-        self.check_leader_change();
+        self.poll_leader_change();
     }
 
     /// Handles an event of a session while this member is quarantined. Only `rejoin` is accepted.
@@ -158,7 +158,7 @@ impl Agent {
             return self.ctx.answer(reply, Answer::Ok);
         };
         if self.ctx.leading_term().is_some() {
-            self.leader.drop_undecided(&mut self.ctx, session);
+            self.leader.abort_session_requests(&mut self.ctx, session);
             self.route_events();
         }
 

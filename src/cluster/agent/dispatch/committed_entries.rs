@@ -67,7 +67,7 @@ impl Agent {
             && committed.term == self.ctx.node.term()
             && self.ctx.node.is_leader()
         {
-            self.check_leader_change();
+            self.poll_leader_change();
             let is_witness = self.ctx.is_witness(self.ctx.parameters.incarnation);
             if !is_witness || !self.ctx.rules.hold(Rule::WitnessDecidesNothing) {
                 self.become_leader();
@@ -113,8 +113,8 @@ impl Agent {
     /// Does for this node what the entries that the snapshot replaces would have done: closes ended
     /// sessions, takes session-ids, and continues the start.
     fn sync_own_member_record(&mut self) {
-        let own = self.ctx.parameters.incarnation;
-        let record = self.ctx.state.member(own).cloned();
+        let own_id = self.ctx.parameters.incarnation;
+        let record = self.ctx.state.member(own_id).cloned();
         let Some(record) = record.filter(|record| record.boot == self.ctx.parameters.boot) else {
             return;
         };
@@ -221,9 +221,9 @@ impl Agent {
 
     /// Handles ended sessions of this node, and starts and losses of members.
     fn handle_session_entry(&mut self, body: &Body) {
-        let own = self.ctx.parameters.incarnation;
+        let own_id = self.ctx.parameters.incarnation;
         match body {
-            Body::SessionEnd { session, request } if session.incarnation == own => {
+            Body::SessionEnd { session, request } if session.incarnation == own_id => {
                 if session.boot == self.ctx.parameters.boot.counter {
                     self.session.on_session_ended_by_log(
                         &mut self.ctx,
@@ -234,7 +234,7 @@ impl Agent {
                 }
             }
             Body::NodeDown { incarnation, boot, .. }
-                if *incarnation == own && *boot == self.ctx.parameters.boot.counter =>
+                if *incarnation == own_id && *boot == self.ctx.parameters.boot.counter =>
             {
                 self.session.close_ended_sessions(&mut self.ctx);
                 self.route_events();
@@ -306,20 +306,20 @@ impl Agent {
     pub(in crate::agent) fn on_divergence_report(
         &mut self,
         from: Incarnation,
-        claim: DivergenceReport,
+        report: DivergenceReport,
     ) {
         if self.ctx.state.member(from).is_none() {
             return;
         }
 
-        self.member.record_divergence_report(&mut self.ctx, from, claim);
-        self.check_divergence();
-        self.member.answer_divergence_report(&mut self.ctx, from, claim);
+        self.member.record_divergence_report(&mut self.ctx, from, report);
+        self.poll_divergence();
+        self.member.answer_divergence_report(&mut self.ctx, from, report);
     }
 
     /// Checks whether a majority has found the same data, and reports a divergence of this member.
     /// Call it when a report arrives or time has passed.
-    pub(in crate::agent) fn check_divergence(&mut self) {
+    pub(in crate::agent) fn poll_divergence(&mut self) {
         if !self.ctx.is_operating() {
             return;
         }
@@ -350,8 +350,8 @@ fn apply_role_changes(ctx: &mut AgentContext, change: &MembershipChange) {
 /// applied the commit.
 fn start_confirm_timer(ctx: &mut AgentContext) {
     let generation = ctx.state.confirmed.as_ref().map(|pending| pending.generation);
-    if ctx.confirmed_since.map(|(watched, _)| watched) != generation {
-        ctx.confirmed_since = generation.map(|generation| (generation, ctx.now.monotonic));
+    if ctx.confirm_timer.map(|(watched, _)| watched) != generation {
+        ctx.confirm_timer = generation.map(|generation| (generation, ctx.now.monotonic));
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::agent::Agent;
 use crate::agent::context::AgentContext;
 use crate::agent::leader::level_raise::raise_stored_level;
-use crate::agent::leader::members::pair::release_partner;
+use crate::agent::leader::members::pair::propose_partner_down;
 use crate::agent::leader::proposals::propose_or_halt;
 use crate::agent::leader::timeouts::roll_back_if_due;
 use crate::logging;
@@ -13,39 +13,39 @@ use quorate_model::base::ids::Incarnation;
 impl Agent {
     /// Handles a change of the term or of the leader, if there was one since the last call. Sends
     /// all open requests of this node to a new leader.
-    pub(in crate::agent) fn check_leader_change(&mut self) {
-        let seen = (self.ctx.node.term(), self.ctx.node.leader());
-        if seen == self.last_seen_leader {
+    pub(in crate::agent) fn poll_leader_change(&mut self) {
+        let current = (self.ctx.node.term(), self.ctx.node.leader());
+        if current == self.last_seen_leader {
             return;
         }
 
-        let previous = std::mem::replace(&mut self.last_seen_leader, seen);
-        let own = Some(self.ctx.parameters.incarnation);
-        if previous.1 == own {
+        let previous = std::mem::replace(&mut self.last_seen_leader, current);
+        let own_id = Some(self.ctx.parameters.incarnation);
+        if previous.1 == own_id {
             self.stop_leading();
             self.ctx.peers.vacate_address(&mut self.ctx.core);
         }
 
-        if seen.1 == own {
+        if current.1 == own_id {
             self.ctx.core.head.set_elected_at(self.ctx.core.now.monotonic);
             self.leader.on_elected();
         }
 
-        if let Some(leader) = seen.1
-            && self.ctx.info.last_leader != Some((seen.0, leader))
+        if let Some(leader) = current.1
+            && self.ctx.info.last_leader != Some((current.0, leader))
         {
             // The first leader that a node hears of may have been elected long ago.
-            let is_new = self.ctx.info.last_leader.is_some() || seen.1 == own;
-            self.ctx.info.previous_leader = self.ctx.info.last_leader.replace((seen.0, leader));
+            let is_new = self.ctx.info.last_leader.is_some() || current.1 == own_id;
+            self.ctx.info.previous_leader = self.ctx.info.last_leader.replace((current.0, leader));
             if !self.ctx.peers.is_alone {
                 let name = self.ctx.state.member(leader).map(|member| &*member.name);
-                logging::info!(leader = name, term = seen.0.0, "a leader was elected");
+                logging::info!(leader = name, term = current.0.0, "a leader was elected");
             }
             self.ctx.info.last_leadership_change = is_new.then_some(self.ctx.now.wall);
             self.ctx.info.leadership_changes = self.ctx.info.leadership_changes.saturating_add(1);
         }
 
-        self.ctx.leaderless_since = match (seen.1, self.ctx.leaderless_since) {
+        self.ctx.leaderless_since = match (current.1, self.ctx.leaderless_since) {
             (Some(_), _) => None,
             (None, Some(since)) => Some(since),
             (None, None) => Some(self.ctx.now.monotonic),
@@ -54,12 +54,12 @@ impl Agent {
         self.session.reset_read_index_requests();
         self.member.forget_long_entry();
         self.ctx.peers.reset_for_new_leader(&self.ctx.core);
-        if seen.1.is_some() && seen.1 != own {
+        if current.1.is_some() && current.1 != own_id {
             self.session.forward_all(&mut self.ctx);
             self.route_events();
         }
 
-        if seen.1 == own && !self.ctx.rules.hold(Rule::NoOpFirst) {
+        if current.1 == own_id && !self.ctx.rules.hold(Rule::NoOpFirst) {
             self.become_leader();
         }
     }
@@ -76,7 +76,7 @@ impl Agent {
 
         self.ctx.update_validation_index();
         raise_stored_level(&mut self.ctx);
-        release_partner(&mut self.ctx);
+        propose_partner_down(&mut self.ctx);
         // A learner without data needs a snapshot. The leader that added the learner may have
         // failed before it could send one.
         if self
@@ -123,7 +123,7 @@ impl Agent {
     }
 
     /// Returns whether the next leader waits to be told that a hook has returned here (PROTOCOL AO3).
-    pub fn owes_release(&self) -> bool {
+    pub fn owes_hook_release(&self) -> bool {
         !self.ctx.peers.connected().is_empty() && self.member.is_releasing()
     }
 
@@ -136,11 +136,11 @@ impl Agent {
 impl AgentContext {
     /// Elects this node if it is the only member, or the only voter of a pair. An entry that was just
     /// applied may have made it so.
-    pub(in crate::agent) fn campaign_if_alone(&mut self) {
-        let is_alone = self.peers.is_alone
+    pub(in crate::agent) fn campaign_if_sole_voter(&mut self) {
+        let is_sole_voter = self.peers.is_alone
             || self.pair.partner_in_pair(self).is_some() && self.node.is_only_voter();
         let may_lead = self.is_operating() && !self.pair.awaits_partner();
-        if is_alone && self.node.leader().is_none() && may_lead {
+        if is_sole_voter && self.node.leader().is_none() && may_lead {
             self.node.campaign();
         }
     }

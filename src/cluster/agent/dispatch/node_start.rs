@@ -30,11 +30,11 @@ impl Agent {
         append_to_feed(&mut self.ctx, applied, None);
         self.member.load_provisional(&mut self.ctx);
         self.ctx.peers.on_members_changed(&mut self.ctx.core, &mut self.ctx.pair);
-        let own = self.member.condition(&self.ctx);
-        self.ctx.peers.tick_raft(&mut self.ctx.core, own);
+        let condition = self.member.condition(&self.ctx);
+        self.ctx.peers.tick_raft(&mut self.ctx.core, condition);
         self.ctx.leaderless_since = Some(now.monotonic);
         self.ctx.pair.begin_partner_wait(&self.ctx.core);
-        self.ctx.campaign_if_alone();
+        self.ctx.campaign_if_sole_voter();
         self.request_node_up();
     }
 
@@ -81,8 +81,8 @@ impl Agent {
         self.register_validators();
 
         let is_up = matches!(self.ctx.phase, Phase::Starting | Phase::Ready);
-        let is_announced = self.session.has_pending(RequestContent::is_node_up);
-        let own = self.member.registered_participants(&self.ctx);
+        let is_requested = self.session.has_pending(RequestContent::is_node_up);
+        let participants = self.member.registered_participants(&self.ctx);
         let logged = self
             .ctx
             .state
@@ -90,9 +90,10 @@ impl Agent {
             .map(|member| &*member.participants);
         // Requests do not wait for applications, which validate only when the log lists them.
         let is_linked = |participant: &&RegisteredParticipant| participant.kind.is_linked();
-        let is_known = logged
-            .is_some_and(|listed| listed.iter().filter(is_linked).eq(own.iter().filter(is_linked)));
-        if is_up && !is_announced && logged != Some(&own) {
+        let is_known = logged.is_some_and(|listed| {
+            listed.iter().filter(is_linked).eq(participants.iter().filter(is_linked))
+        });
+        if is_up && !is_requested && logged != Some(&participants) {
             self.request_node_up();
         }
 
@@ -166,16 +167,16 @@ impl Agent {
     /// Continues the start after each applied entry: takes over new session-ids, and changes to the
     /// phase `Ready` when all steps are complete.
     pub(in crate::agent) fn advance_start(&mut self, body: &Body) {
-        let own = self.ctx.parameters.incarnation;
+        let own_id = self.ctx.parameters.incarnation;
         let boot = self.ctx.parameters.boot.counter;
         match body {
             Body::NodeUp { incarnation, boot: up, .. }
-                if *incarnation == own && up.counter == boot =>
+                if *incarnation == own_id && up.counter == boot =>
             {
                 self.on_node_up();
             }
             Body::SessionIds { incarnation, boot: up, .. }
-                if *incarnation == own && *up == boot =>
+                if *incarnation == own_id && *up == boot =>
             {
                 self.session.on_session_ids_granted(&mut self.ctx);
             }
@@ -271,7 +272,7 @@ impl Agent {
             return self.member.answer_cluster_init(&mut self.ctx);
         }
 
-        let undecided =
+        let awaits_rollback =
             self.ctx.state.confirmed.as_ref().is_some_and(|pending| pending.alive_boots.is_empty());
         let initial = |content: &RequestContent| {
             matches!(
@@ -283,7 +284,7 @@ impl Agent {
             )
         };
         if self.ctx.phase != Phase::Starting
-            || undecided
+            || awaits_rollback
             || self.ctx.state.level < OLDEST
             || self.ctx.peers.is_alone && self.ctx.head.has_in_flight()
             || self.session.has_pending(initial)

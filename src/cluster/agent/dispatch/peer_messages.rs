@@ -54,13 +54,13 @@ impl Agent {
         }
 
         self.ctx.peers.track_busy_leader(&mut self.ctx.core, from, &message);
-        let own = self.member.condition(&self.ctx);
-        self.ctx.peers.wake_up(&mut self.ctx.core, own, from);
+        let condition = self.member.condition(&self.ctx);
+        self.ctx.peers.wake_up(&mut self.ctx.core, condition, from);
         self.ctx.peers.track_receipt_use(from, &message);
         self.dispatch_peer_message(from, message);
         self.ctx.peers.track_rival_leader(&self.ctx.core, &self.ctx.pair);
         self.route_events();
-        self.check_leader_change();
+        self.poll_leader_change();
     }
 
     #[expect(clippy::too_many_lines, reason = "one short arm for each message")]
@@ -70,9 +70,9 @@ impl Agent {
             PeerMessage::Consensus { frame, lane, large } => {
                 self.member.on_raft_frame(ctx, from, lane, RaftFrame { bytes: frame, large });
             }
-            PeerMessage::Hello { boot, last, receiver_acked: you_acked } => {
+            PeerMessage::Hello { boot, last, receiver_acked } => {
                 ctx.peers.log_ends.insert(from, last);
-                ctx.peers.on_hello(&mut ctx.core, from, boot, you_acked)
+                ctx.peers.on_hello(&mut ctx.core, from, boot, receiver_acked)
             }
             PeerMessage::Keepalive(keepalive) => self.on_keepalive(from, &keepalive),
             PeerMessage::KeepaliveOk(ok) => {
@@ -223,7 +223,7 @@ impl Agent {
             self.session.forward_all(&mut self.ctx);
             self.route_events();
         }
-        self.check_leader_change();
+        self.poll_leader_change();
     }
 
     /// Handles the loss of a connection: it was closed, or no message arrived in time.
@@ -247,7 +247,7 @@ impl Agent {
         self.route_events();
 
         self.handle_share_event(ShareEvent::LinkChanged(peer));
-        self.check_leader_change();
+        self.poll_leader_change();
     }
 
     /// Handles the keepalive of a member that asks for a read lease.
@@ -290,7 +290,7 @@ impl Agent {
         if self.ctx.node.pending_snapshot() == Some(snapshot.meta.position) {
             self.member.on_snapshot_received(snapshot);
         }
-        self.check_leader_change();
+        self.poll_leader_change();
     }
 
     /// Handles the end of the transfer of a snapshot to a member.
@@ -302,11 +302,11 @@ impl Agent {
     ) {
         self.ctx.now = now;
         if delivery == SnapshotDelivery::Arrived {
-            self.ctx.info.refused.remove(&to);
+            self.ctx.info.refused_peers.remove(&to);
         }
 
         self.ctx.node.snapshot_sent(to, delivery);
-        self.check_leader_change();
+        self.poll_leader_change();
     }
 
     /// Quarantines this member, because its disk is an older copy. If there are no other members,

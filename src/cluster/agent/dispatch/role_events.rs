@@ -47,8 +47,8 @@ impl Agent {
             RoleEvent::ProvisionalDecided(outcome) => {
                 self.member.on_provisional_decided(ctx, outcome)
             }
-            RoleEvent::ReleasedUnlogged => self.on_validators_changed(),
-            RoleEvent::OwnDataChanged => self.member.forget_refusal(ctx),
+            RoleEvent::ReleasedLocally => self.on_validators_changed(),
+            RoleEvent::LocalDataChanged => self.member.forget_refusal(ctx),
 
             RoleEvent::Proposed(txid) => self.session.on_logged(ctx, txid),
             RoleEvent::Concluded { txid, term, conclusion } => {
@@ -107,8 +107,8 @@ impl Agent {
             EvaluationPurpose::DecodeEntries { from } => {
                 self.member.on_long_entry_decoded(ctx, from, outcome)
             }
-            EvaluationPurpose::Provisional { from, back_to } => {
-                self.member.on_provisional_evaluated(ctx, from, back_to, outcome);
+            EvaluationPurpose::Provisional { from, fallback_to } => {
+                self.member.on_provisional_evaluated(ctx, from, fallback_to, outcome);
             }
             EvaluationPurpose::OwnView => self.member.on_own_view_checked(ctx, &outcome),
         }

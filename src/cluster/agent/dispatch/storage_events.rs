@@ -70,7 +70,7 @@ impl Agent {
 
     /// Returns the commit index if it is only in memory. A node that runs alone writes it, too: if the
     /// newest part of its log is missing at the next start, the commit index shows this.
-    pub fn unwritten_commit_index(&mut self) -> Option<LogPosition> {
+    pub fn take_unwritten_commit_index(&mut self) -> Option<LogPosition> {
         self.member.take_unwritten_commit_index(&self.ctx)
     }
 

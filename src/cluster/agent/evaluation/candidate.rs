@@ -13,19 +13,19 @@ use quorate_model::yang::tree::DiffBase;
 use quorate_model::yang::validate::{Before, TreeBefore, check_whens};
 
 impl Evaluation {
-    /// Returns the candidate after the edit, if the rights in `limits` permit it.
+    /// Returns the candidate after the edit, if the rights in `nacm_rights` permit it.
     pub(super) fn edit_candidate(
         &self,
         running: &DiffBase<'_>,
         request: &CandidateEdit,
-        limits: Option<&Rights>,
+        nacm_rights: Option<&Rights>,
         steps: &Steps<'_>,
     ) -> Result<Result<Candidate, Vec<RequestError>>, Stopped> {
-        let CandidateEdit { candidate: unedited, edit, is_tested, bytes_max, .. } = request;
-        edit.count(steps)?;
+        let CandidateEdit { candidate: unedited, edit, must_validate, bytes_max, .. } = request;
+        edit.charge_steps(steps)?;
 
         let earlier = DiffBase::new(unedited.tree());
-        if let Some(rights) = limits
+        if let Some(rights) = nacm_rights
             && let Err(denied) = rights.check_edit(&earlier, edit, steps)?
         {
             return Ok(Err(vec![denied.into()]));
@@ -36,14 +36,14 @@ impl Evaluation {
         if let Err(error) = edited.and_then(|()| candidate.check_memory(unedited, *bytes_max)) {
             return Ok(Err(errors::from_data_errors(vec![error])));
         }
-        if let Some(rights) = limits
+        if let Some(rights) = nacm_rights
             && let Err(denied) =
                 rights.check_change(&earlier, candidate.tree(), Some(edit), steps)?
         {
             return Ok(Err(vec![denied.into()]));
         }
 
-        if let Some(bytes_max) = request.unconfirmed_bytes_max
+        if let Some(bytes_max) = request.rollback_bytes_max
             && candidate.changes_exceed(bytes_max)
         {
             return Ok(Err(vec![errors::too_many_unconfirmed_edits(bytes_max)]));
@@ -52,10 +52,12 @@ impl Evaluation {
         // A `when` can be false only because of a node that the commit will remove. So a candidate
         // that is valid as a whole is never refused.
         let false_whens = self.remove_false_whens(&earlier, request, &mut candidate, steps)?;
-        if *is_tested || !false_whens.is_empty() {
+        if *must_validate || !false_whens.is_empty() {
             let explicit = || Ok(candidate.explicit().clone());
-            if let Err(errors) = self.settle_tree(running, candidate.tree(), &explicit, steps)? {
-                return Ok(Err(errors::from_data_errors(if *is_tested {
+            if let Err(errors) =
+                self.prune_and_validate(running, candidate.tree(), &explicit, steps)?
+            {
+                return Ok(Err(errors::from_data_errors(if *must_validate {
                     errors
                 } else {
                     false_whens
@@ -64,11 +66,11 @@ impl Evaluation {
         }
 
         // Even an edit without effect widens the footprint, and so could cause conflicts.
-        if limits.is_some_and(Rights::are_read_only) {
+        if nacm_rights.is_some_and(Rights::are_read_only) {
             return Ok(Ok((**unedited).clone()));
         }
 
-        candidate.detect_idle_edits(&self.schema);
+        candidate.drop_noop_edits(&self.schema);
         Ok(Ok(candidate))
     }
 
@@ -81,17 +83,24 @@ impl Evaluation {
         candidate: &mut Candidate,
         steps: &Steps<'_>,
     ) -> Result<Vec<DataError>, Stopped> {
-        let mut own = ExplicitData::nothing(earlier.seed);
-        own.add(&self.schema, &request.edit).map_err(|NoMemory| Stopped)?;
+        let mut edit_nodes = ExplicitData::empty(earlier.seed);
+        edit_nodes.add(&self.schema, &request.edit).map_err(|NoMemory| Stopped)?;
 
         let index = request.candidate.index.as_ref().unwrap_or(self.index());
-        let before = TreeBefore { tree: earlier, known: Before::Valid, index };
-        let (checked, index) =
-            check_whens(&self.schema, before, candidate.tree(), &|path| Ok(own.has(path)), steps)?;
+        let before = TreeBefore { tree: earlier, validity: Before::Valid, index };
+        let (checked, index) = check_whens(
+            &self.schema,
+            before,
+            candidate.tree(),
+            &|path| Ok(edit_nodes.has(path)),
+            steps,
+        )?;
         candidate.index = index;
 
         match checked {
-            Ok(allowed) => candidate.retract(&self.schema, &allowed, steps).map(|()| Vec::new()),
+            Ok(pruned_tree) => {
+                candidate.revert_false_whens(&self.schema, &pruned_tree, steps).map(|()| Vec::new())
+            }
             Err(errors) => Ok(errors),
         }
     }

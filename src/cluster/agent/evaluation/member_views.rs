@@ -84,14 +84,18 @@ impl ChangeView {
 impl ChangedPaths {
     /// Returns the paths at which the views of the members of `state` differ between two configurations.
     pub(in crate::agent) fn between(state: &State, one: &Running, other: &Running) -> Self {
-        let of = |name: &str| {
+        let paths_for = |name: &str| {
             crate::agent::request::validation::changed_paths(&one.view(name), &other.view(name))
         };
         if one.layout().or(other.layout()).is_none() {
-            return Self::Everywhere(of(""));
+            return Self::Everywhere(paths_for(""));
         }
         Self::ByMember(
-            state.members.iter().map(|member| (member.name.clone(), of(&member.name))).collect(),
+            state
+                .members
+                .iter()
+                .map(|member| (member.name.clone(), paths_for(&member.name)))
+                .collect(),
         )
     }
 
@@ -173,12 +177,12 @@ impl OtherViews<'_> {
         &self,
         member: &str,
         [before, after]: [&Tree; 2],
-        known: Before,
+        validity: Before,
         steps: &Steps<'_>,
     ) -> Result<Settled, Stopped> {
         let before = TreeBefore {
             tree: &DiffBase::new(before),
-            known,
+            validity,
             index: self.indexes.for_member(member),
         };
         settle(self.schema, before, after, &|_| Ok(true), steps)

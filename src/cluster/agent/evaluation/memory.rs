@@ -14,7 +14,7 @@ const MEMORY_OF_ORDERED_ENTRY: usize = 400;
 
 impl Evaluation {
     /// Returns whether it has an outcome even if its steps end early.
-    pub fn ends_without_steps(&self) -> bool {
+    pub fn has_outcome_if_stopped(&self) -> bool {
         matches!(self.kind, EvaluationKind::DecodeEntries(_))
     }
 
@@ -30,13 +30,13 @@ impl Evaluation {
             ),
             EvaluationKind::Candidate(_) | EvaluationKind::Amendment { .. } => true,
             // An earlier copy of a request may still be committed.
-            EvaluationKind::EncodeRequest(_, on_way) => on_way.is_first_send,
+            EvaluationKind::EncodeRequest(_, forwarding) => forwarding.is_first_send,
             EvaluationKind::DecodeRequest { .. } | EvaluationKind::DecodeEntries(_) => false,
         }
     }
 
     /// Returns whether it brings an earlier revision back.
-    pub fn restores(&self) -> bool {
+    pub fn is_restore(&self) -> bool {
         let EvaluationKind::Change { change, .. } = &self.kind else { return false };
         matches!(**change, RequestedChange::Restore(_))
     }

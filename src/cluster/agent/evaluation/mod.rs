@@ -106,11 +106,11 @@ pub(super) enum EvaluationKind {
 pub(super) struct CandidateEdit {
     pub(super) candidate: Box<Candidate>,
     pub(super) edit: Arc<Edit>,
-    pub(super) is_tested: bool,
+    pub(super) must_validate: bool,
     /// The memory that the changes in the candidate may take.
     pub(super) bytes_max: usize,
     /// A lower limit, if the base of the candidate has a pending confirmed commit.
-    pub(super) unconfirmed_bytes_max: Option<usize>,
+    pub(super) rollback_bytes_max: Option<usize>,
 }
 
 /// The result of an evaluation.
@@ -155,19 +155,22 @@ impl Evaluation {
         let rights =
             self.requester.as_ref().map(|user| user.rights(&self.schema, &self.before, steps));
         let rights = rights.transpose()?.flatten();
-        let limits = rights.as_deref().filter(|rights| !rights.are_unlimited());
+        let limited_rights = rights.as_deref().filter(|rights| !rights.are_unlimited());
         let before = DiffBase::new(&self.before);
-        let found = match &self.kind {
+        let validated = match &self.kind {
             EvaluationKind::Change { change, earlier, .. } => {
                 let merged = match earlier {
-                    Some(earlier) => self.merge_with_head(change, earlier, limits, steps)?,
+                    Some(earlier) => {
+                        self.merge_with_head(change, earlier, limited_rights, steps)?
+                    }
                     None => None,
                 };
                 match merged {
                     Some(merged) => Ok(merged),
                     None => {
-                        let requested = self.authorize(&before, change, limits, steps)?;
-                        let requested = requested.map(|tree| self.with_owners(tree, limits));
+                        let requested = self.authorize(&before, change, limited_rights, steps)?;
+                        let requested =
+                            requested.map(|tree| self.with_owners(tree, limited_rights));
                         self.validate(&before, requested, steps)?
                     }
                 }
@@ -175,16 +178,16 @@ impl Evaluation {
             EvaluationKind::Amendment { after, amendments, .. } => {
                 let mut amended = Ok((after.clone(), None));
                 if let Some(edit) = amendments.last() {
-                    edit.count(steps)?;
+                    edit.charge_steps(steps)?;
                     amended = apply_edit(&self.schema, after, edit)
                         .map(|edited| (edited.tree, None))
                         .map_err(|error| errors::from_data_errors(vec![error]));
                 }
-                let amended = amended.map(|tree| self.with_owners(tree, limits));
+                let amended = amended.map(|tree| self.with_owners(tree, limited_rights));
                 self.validate(&before, amended, steps)?
             }
             EvaluationKind::Candidate(edit) => {
-                let edited = self.edit_candidate(&before, edit, limits, steps)?;
+                let edited = self.edit_candidate(&before, edit, limited_rights, steps)?;
                 return Ok(edited.map_or_else(Outcome::Errors, |candidate| {
                     Outcome::Candidate(Box::new(candidate), rights)
                 }));
@@ -200,14 +203,14 @@ impl Evaluation {
                 let content = decode_body(body, base, &self.schema, self.before.seed);
                 return Ok(Outcome::DecodedRequest(content));
             }
-            EvaluationKind::DecodeEntries(arrival) => {
+            EvaluationKind::DecodeEntries(entries) => {
                 return Ok(Outcome::DecodedEntry(
-                    self.decode_entries(arrival, steps).map(Box::new),
+                    self.decode_entries(entries, steps).map(Box::new),
                 ));
             }
         };
-        match found {
-            Ok(found) => self.finish_change(&before, found, rights, steps),
+        match validated {
+            Ok(validated) => self.finish_change(&before, validated, rights, steps),
             Err(errors) => Ok(Outcome::Errors(errors)),
         }
     }
@@ -224,10 +227,10 @@ impl Evaluation {
         let diff = before.diff_to(&after, steps)?;
         let bytes = encode_diff_within(&diff, &**schema, steps)?;
         // A request that replaces data builds them anew, even those that stay the same.
-        let fair_bytes = UNSHARED_BYTES_MIN + UNSHARED_BYTES_PER_CHANGED * bytes.len();
+        let unshared_max = UNSHARED_BYTES_MIN + UNSHARED_BYTES_PER_CHANGED * bytes.len();
         if violations.is_empty()
             && !self.is_short_edit()
-            && after.bytes_not_shared_with(before, fair_bytes) > fair_bytes
+            && after.bytes_not_shared_with(before, unshared_max) > unshared_max
             && let Ok(shared) = diff.apply(before)
         {
             index = index.for_equal(&shared);
@@ -242,12 +245,12 @@ impl Evaluation {
         // The digests are not counted as steps, because they take little time compared with the diff.
         let (base_digest, result_digest) = (views.running.digest(schema), result.digest(schema));
         let only_removes = diff.only_removes();
-        let limits = rights.as_deref().filter(|rights| !rights.are_unlimited());
+        let limited_rights = rights.as_deref().filter(|rights| !rights.are_unlimited());
         Ok(Outcome::Change(Arc::new(EvaluatedChange {
             base: self.base,
             views: views.clone(),
             result,
-            skips_validators: self.must_skip_validators(before, &after, limits, steps)?,
+            skips_validators: self.must_skip_validators(before, &after, limited_rights, steps)?,
             before: self.before.clone(),
             after,
             index: violations.is_empty().then_some(index),
@@ -262,7 +265,7 @@ impl Evaluation {
     /// Returns whether the change is an edit that is too short to build much anew.
     fn is_short_edit(&self) -> bool {
         let EvaluationKind::Change { change, .. } = &self.kind else { return false };
-        matches!(&**change, RequestedChange::Edit(edit) if edit.count(&Steps::only(SHORT_EDIT_STEPS)).is_ok())
+        matches!(&**change, RequestedChange::Edit(edit) if edit.charge_steps(&Steps::only(SHORT_EDIT_STEPS)).is_ok())
     }
 
     /// Returns the validation index for `before`.
@@ -276,10 +279,11 @@ impl Evaluation {
         &self,
         before: &DiffBase<'_>,
         after: &Tree,
-        limits: Option<&Rights>,
+        nacm_rights: Option<&Rights>,
         steps: &Steps<'_>,
     ) -> Result<bool, Stopped> {
-        let (EvaluationKind::Change { change, .. }, Some(rights)) = (&self.kind, limits) else {
+        let (EvaluationKind::Change { change, .. }, Some(rights)) = (&self.kind, nacm_rights)
+        else {
             return Ok(false);
         };
         let RequestedChange::Validate(content) = &**change else { return Ok(false) };
@@ -293,18 +297,18 @@ impl Evaluation {
         &self,
         before: &DiffBase<'_>,
         change: &RequestedChange,
-        limits: Option<&Rights>,
+        nacm_rights: Option<&Rights>,
         steps: &Steps<'_>,
     ) -> Result<RequestedTree, Stopped> {
-        let limits = limits.filter(|_| !matches!(change, RequestedChange::Validate(..)));
+        let nacm_rights = nacm_rights.filter(|_| !matches!(change, RequestedChange::Validate(..)));
         if let Some(Err(denied)) =
-            limits.map(|rights| check_change_operation(&self.schema, rights, change))
+            nacm_rights.map(|rights| check_change_operation(&self.schema, rights, change))
         {
             return Ok(Err(vec![denied]));
         }
         let edit = if let RequestedChange::Edit(edit) = change { Some(&**edit) } else { None };
-        if let Some((rights, edit)) = limits.zip(edit) {
-            edit.count(steps)?;
+        if let Some((rights, edit)) = nacm_rights.zip(edit) {
+            edit.charge_steps(steps)?;
             if let Err(denied) = rights.check_edit(&self.before, edit, steps)? {
                 return Ok(Err(vec![denied.into()]));
             }
@@ -322,7 +326,7 @@ impl Evaluation {
             *after = with_rules_of(&self.schema, after, &self.before);
         }
         self.keep_owners(after);
-        if let Some(rights) = limits
+        if let Some(rights) = nacm_rights
             && let Err(denied) = rights.check_change(before, after, edit, steps)?
         {
             return Ok(Err(vec![denied.into()]));
@@ -346,7 +350,7 @@ impl Evaluation {
         Ok(Ok(match change {
             RequestedChange::Initial(_) if self.base != Revision(0) => (before.clone(), None),
             RequestedChange::Edit(edit) | RequestedChange::Initial(edit) => {
-                edit.count(steps)?;
+                edit.charge_steps(steps)?;
                 // An initial configuration depends on all data, because running must be empty.
                 let is_initial = matches!(change, RequestedChange::Initial(_));
                 match apply_edit(schema, before, edit) {
@@ -369,8 +373,8 @@ impl Evaluation {
             }
             RequestedChange::Restore(_) => {
                 let restored = match &self.kind {
-                    EvaluationKind::Change { restored: Some((recall, member)), .. } => {
-                        match recall.load(schema, steps)? {
+                    EvaluationKind::Change { restored: Some((handle, member)), .. } => {
+                        match handle.load(schema, steps)? {
                             Ok(running) => running.view(member),
                             Err(why) => return Ok(Err(vec![errors::operation_failed(why)])),
                         }
@@ -401,24 +405,31 @@ impl Evaluation {
             Ok(requested) => requested,
             Err(errors) => return Ok(Err(errors)),
         };
-        Ok(match self.settle_tree(before, &requested, &|| self.explicit_nodes(steps), steps)? {
-            Ok((after, index)) => {
-                let footprint = footprint.filter(|_| after == requested);
-                Ok(ValidatedChange { after, index, footprint, violations: Vec::new() })
-            }
-            Err(violations) if self.is_amendable => Ok(ValidatedChange {
-                after: requested,
-                index: self.index().clone(),
-                footprint: None,
-                violations: errors::from_data_errors(violations),
-            }),
-            Err(violations) => Err(errors::from_data_errors(violations)),
-        })
+        Ok(
+            match self.prune_and_validate(
+                before,
+                &requested,
+                &|| self.explicit_nodes(steps),
+                steps,
+            )? {
+                Ok((after, index)) => {
+                    let footprint = footprint.filter(|_| after == requested);
+                    Ok(ValidatedChange { after, index, footprint, violations: Vec::new() })
+                }
+                Err(violations) if self.is_amendable => Ok(ValidatedChange {
+                    after: requested,
+                    index: self.index().clone(),
+                    footprint: None,
+                    violations: errors::from_data_errors(violations),
+                }),
+                Err(violations) => Err(errors::from_data_errors(violations)),
+            },
+        )
     }
 
     /// Makes `after` valid, or returns its errors. Calls `stated` only if the change makes a `when`
     /// false.
-    fn settle_tree(
+    fn prune_and_validate(
         &self,
         before: &DiffBase<'_>,
         after: &Tree,
@@ -428,7 +439,7 @@ impl Evaluation {
         // Everything has been validated, except the first revision, which is empty, and the view of a
         // new member. But after a change of models, running may lack something, and then `<validate>`
         // must say so.
-        let known = match &self.kind {
+        let validity = match &self.kind {
             _ if self.base == Revision(0) || !self.views.is_valid() => Before::Unknown,
             EvaluationKind::Change { change, .. }
                 if matches!(**change, RequestedChange::Validate(..)) =>
@@ -453,7 +464,7 @@ impl Evaluation {
             };
             Ok(known.has(path))
         };
-        let before = TreeBefore { tree: before, known, index: self.index() };
+        let before = TreeBefore { tree: before, validity, index: self.index() };
         settle(&self.schema, before, after, &is_explicit, steps)
     }
 
@@ -468,13 +479,13 @@ impl Evaluation {
             EvaluationKind::EncodeRequest(..)
             | EvaluationKind::DecodeRequest { .. }
             | EvaluationKind::DecodeEntries(_) => {
-                return Ok(ExplicitData::nothing(self.before.seed));
+                return Ok(ExplicitData::empty(self.before.seed));
             }
         };
-        let nothing = ExplicitData::nothing(self.before.seed);
+        let empty = ExplicitData::empty(self.before.seed);
         let (mut explicit, edit) = match change {
             Some(RequestedChange::Edit(edit) | RequestedChange::Initial(edit)) => {
-                (nothing, Some(edit))
+                (empty, Some(edit))
             }
             Some(RequestedChange::Replace(_, explicit)) => (explicit.clone(), None),
             Some(RequestedChange::Validate(content)) => (content.explicit_nodes(), None),
@@ -483,11 +494,11 @@ impl Evaluation {
             }
             Some(RequestedChange::Restore(_)) => (ExplicitData::Everything, None),
             Some(RequestedChange::Cancel { .. } | RequestedChange::Rollback(_)) | None => {
-                (nothing, None)
+                (empty, None)
             }
         };
         for edit in edit.into_iter().chain(amendments) {
-            edit.count(steps)?;
+            edit.charge_steps(steps)?;
             explicit.add(&self.schema, edit).map_err(|NoMemory| Stopped)?;
         }
         Ok(explicit)
@@ -503,7 +514,7 @@ impl Evaluation {
         &self,
         change: &RequestedChange,
         earlier: &EvaluatedChange,
-        limits: Option<&Rights>,
+        nacm_rights: Option<&Rights>,
         steps: &Steps<'_>,
     ) -> Result<Option<ValidatedChange>, Stopped> {
         let (Some(footprint), Some(index)) = (&earlier.footprint, &earlier.index) else {
@@ -511,7 +522,7 @@ impl Evaluation {
         };
         let replaces = matches!(change, RequestedChange::Replace(..) | RequestedChange::Restore(_));
         // The rights must be checked again if they differ, or if the change now replaces other data.
-        if replaces && limits.is_some()
+        if replaces && nacm_rights.is_some()
             || changed_rules(&self.schema, &earlier.before, &self.before).is_some()
         {
             return Ok(None);
@@ -531,7 +542,7 @@ impl Evaluation {
             return Ok(None);
         };
         let before =
-            TreeBefore { tree: &DiffBase::new(&earlier.after), known: Before::Valid, index };
+            TreeBefore { tree: &DiffBase::new(&earlier.after), validity: Before::Valid, index };
         Ok(match settle(&self.schema, before, &merged, &|_| Ok(true), steps)? {
             Ok((tree, index)) if tree == merged => Some(valid(tree, index)),
             Ok(_) | Err(_) => None,

@@ -32,7 +32,7 @@ pub(in crate::agent) enum EvaluationPurpose {
     /// A provisional change of this member.
     Provisional {
         from: RequestSender,
-        back_to: Option<Revision>,
+        fallback_to: Option<Revision>,
     },
     /// The check whether the view of this member is valid.
     OwnView,
@@ -78,7 +78,7 @@ impl EvaluationPurpose {
     pub(in crate::agent) fn blocks_others(&self) -> bool {
         match self {
             Self::DecodeEntries { .. } => true,
-            Self::Leader(LeaderPurpose::Change(attempt)) => attempt.is_last(),
+            Self::Leader(LeaderPurpose::Change(attempt)) => attempt.is_last_run(),
             Self::Leader(LeaderPurpose::Validation(ValidationPurpose::Merge {
                 is_last, ..
             })) => *is_last,
@@ -119,7 +119,7 @@ impl Attempt {
     }
 
     /// Returns whether the change needed a thread of its own.
-    pub(in crate::agent) fn is_costly(&self) -> bool {
+    pub(in crate::agent) fn ran_in_background(&self) -> bool {
         self.background_runs > 0
     }
 
@@ -135,7 +135,7 @@ impl Attempt {
     }
 
     /// Returns whether the next evaluation on a thread of its own is the last one.
-    pub(in crate::agent) fn is_last(&self) -> bool {
+    pub(in crate::agent) fn is_last_run(&self) -> bool {
         self.background_runs.saturating_add(1) >= BACKGROUND_ATTEMPTS_MAX
     }
 }

@@ -48,8 +48,8 @@ impl Evaluations {
         purpose: EvaluationPurpose,
         evaluation: Evaluation,
     ) -> Result<EvaluationId, EvaluationPurpose> {
-        let is_arrival = matches!(purpose, EvaluationPurpose::DecodeEntries { .. });
-        if self.waiting.len() >= TX_QUEUE_MAX && !is_arrival {
+        let decodes_entries = matches!(purpose, EvaluationPurpose::DecodeEntries { .. });
+        if self.waiting.len() >= TX_QUEUE_MAX && !decodes_entries {
             return Err(purpose);
         }
 
@@ -92,17 +92,17 @@ impl Evaluations {
         self.running.values().flatten().chain(waiting)
     }
 
-    /// Stops the evaluations for which `is_needless` returns true. Returns those that were running.
+    /// Stops the evaluations for which `should_stop` returns true. Returns those that were running.
     pub(in crate::agent) fn stop(
         &mut self,
         effects: &mut Effects,
-        is_needless: impl Fn(&EvaluationPurpose) -> bool,
+        should_stop: impl Fn(&EvaluationPurpose) -> bool,
     ) -> Vec<EvaluationId> {
-        self.waiting.retain(|waiting| !is_needless(&waiting.purpose));
+        self.waiting.retain(|waiting| !should_stop(&waiting.purpose));
 
         let mut stopped = Vec::new();
         for (id, purpose) in &mut self.running {
-            if purpose.take_if(|purpose| is_needless(purpose)).is_some() {
+            if purpose.take_if(|purpose| should_stop(purpose)).is_some() {
                 stopped.push(*id);
             }
         }

@@ -56,7 +56,7 @@ impl Evaluation {
     pub(super) fn with_owners(
         &self,
         (mut after, footprint): (Tree, Option<Footprint>),
-        limits: Option<&Rights>,
+        nacm_rights: Option<&Rights>,
     ) -> (Tree, Option<Footprint>) {
         let Some(author) = &self.author else { return (after, footprint) };
         let writer = OwnerWriter::from_schema(&self.schema);
@@ -64,7 +64,7 @@ impl Evaluation {
             return (after, footprint);
         };
 
-        let kind = match limits {
+        let kind = match nacm_rights {
             Some(_) => ChangeKind::Restricted,
             None if footprint == Some(Footprint::everything()) => {
                 ChangeKind::ReplaceByAdministrator

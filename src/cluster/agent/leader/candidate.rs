@@ -80,11 +80,11 @@ pub(super) fn candidate_for(
         return SharedCandidate::new(member.into(), unedited);
     };
 
-    let stays = shared.member == member
+    let keeps_view = shared.member == member
         || head.running.layout().is_none()
         || shared.has_local_changes(&ctx.schema, head, request.session())
         || !ctx.rules.hold(Rule::EditStaysLocal);
-    if stays { shared.clone() } else { shared.moved_to(&head.running, member) }
+    if keeps_view { shared.clone() } else { shared.moved_to(&head.running, member) }
 }
 
 /// Checks that the session may change the candidate (RFC 6241, 7.5 and 8.3.4.2).
@@ -104,7 +104,7 @@ pub(super) fn check_candidate_access(
 }
 
 /// Returns whether the request is for a logged candidate that has gone out of use since it was sent.
-pub(super) fn is_out_of_use(head: &State) -> bool {
+pub(super) fn is_candidate_obsolete(head: &State) -> bool {
     head.level >= ONE_CANDIDATE && head.cluster_identity.is_none()
 }
 
@@ -128,9 +128,9 @@ pub(super) fn candidate_at_level_raise(
 /// Empties the logged candidate at the start of a single node. Returns whether that is proposed.
 pub(in crate::agent) fn discard_unsaved(ctx: &mut AgentContext) -> bool {
     let Some(mut unchanged) = rollback_change(ctx) else { return false };
-    let nothing = Tree::default();
+    let empty = Tree::default();
     Arc::make_mut(&mut unchanged).difference.bytes =
-        encode_difference(&nothing, &nothing, &*ctx.schema);
+        encode_difference(&empty, &empty, &*ctx.schema);
 
     // Only a decision can empty the candidate without a session at every feature level.
     let change = RequestedChange::Replace(unchanged.after.clone(), ExplicitData::Everything);
@@ -205,7 +205,7 @@ impl LeaderRole {
                 permission?;
                 self.propose_discard(ctx, &request);
             }
-            _ if is_out_of_use(head) => {
+            _ if is_candidate_obsolete(head) => {
                 return Err(errors::candidate_discarded(LossCause::Replaced));
             }
             CandidateRequest::Lock => self.handle_lock(ctx, &request, LockTarget::Candidate),
@@ -279,7 +279,7 @@ impl LeaderRole {
 
         let monitored = MonitoredCandidate { member, candidate, rollback_state };
         let may_evict = head.level >= ONE_CANDIDATE && ctx.rules.hold(Rule::OldBaseIsEvicted);
-        if !may_evict || !queue.old_base.is_exceeded(ctx, head, monitored) {
+        if !may_evict || !queue.old_base.measure_exceeds_limit(ctx, head, monitored) {
             return;
         }
 

@@ -6,9 +6,11 @@ use crate::agent::evaluation::member_views::ChangeView;
 use crate::agent::evaluation::purpose::LeaderPurpose;
 use crate::agent::evaluation::{CandidateEdit, EvaluationKind, Outcome};
 use crate::agent::leader::LeaderRole;
-use crate::agent::leader::candidate::{candidate_for, check_candidate_access, is_out_of_use};
+use crate::agent::leader::candidate::{
+    candidate_for, check_candidate_access, is_candidate_obsolete,
+};
 use crate::agent::request::leader_request::{LeaderRequest, RequestContent};
-use crate::agent::tracking::candidate_memory::limit_on_unconfirmed_base;
+use crate::agent::tracking::candidate_memory::rollback_bytes_limit;
 use crate::agent::tracking::memory_capacity::{check_replicated_size, smallest_capacity};
 use crate::level::ONE_CANDIDATE;
 use crate::replication::candidate::lost_edits::LossCause;
@@ -113,7 +115,7 @@ fn entry_for_edit(
     let has_undone_commit =
         earlier.as_ref().is_some_and(|candidate| candidate.rollback.author().is_some());
     let is_locked = head.lock(LockTarget::Candidate).is_some();
-    let is_abandoned = edited.candidate.is_idle() && !is_locked && !has_undone_commit;
+    let is_abandoned = edited.candidate.equals_base() && !is_locked && !has_undone_commit;
     if edited.candidate.footprint().is_empty() || is_abandoned {
         return Ok(None);
     }
@@ -153,8 +155,10 @@ impl LeaderRole {
         ctx: &mut AgentContext,
         request: LeaderRequest,
     ) {
-        let RequestContent::SharedCandidate(CandidateRequest::Edit { edit, is_tested }) =
-            request.content.clone()
+        let RequestContent::SharedCandidate(CandidateRequest::Edit {
+            edit,
+            is_tested: must_validate,
+        }) = request.content.clone()
         else {
             unreachable!("the caller has matched the content")
         };
@@ -174,15 +178,15 @@ impl LeaderRole {
 
         let mut candidate = Box::new(shared.visible_to(request.session()).clone());
         candidate.index.clone_from(&queue.index);
-        let subject = EvaluationKind::Candidate(CandidateEdit {
+        let kind = EvaluationKind::Candidate(CandidateEdit {
             bytes_max: smallest_capacity(ctx, head).0,
-            unconfirmed_bytes_max: limit_on_unconfirmed_base(ctx, head, &candidate),
+            rollback_bytes_max: rollback_bytes_limit(ctx, head, &candidate),
             candidate,
             edit,
-            is_tested,
+            must_validate,
         });
         let views = ChangeView::new(head, &shared.member);
-        let mut evaluation = ctx.evaluation_on(head.revision, views, subject);
+        let mut evaluation = ctx.evaluation_on(head.revision, views, kind);
         evaluation.requester = ctx.rights_cache.requester(&request.identity);
 
         match evaluation.run(&Steps::only(ctx.parameters.inline_steps_max)) {
@@ -209,7 +213,7 @@ impl LeaderRole {
         if let Err(error) = check_candidate_access(head, request) {
             return self.abort(ctx, txid, vec![error]);
         }
-        if is_out_of_use(head) {
+        if is_candidate_obsolete(head) {
             return self.abort(ctx, txid, vec![errors::candidate_discarded(LossCause::Replaced)]);
         }
         if self.candidate_queue().edit_start.is_outdated(head) {

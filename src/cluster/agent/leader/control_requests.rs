@@ -94,7 +94,7 @@ impl LeaderRole {
             Control::Token(token) => Body::Token { request: header, token },
             Control::LearnerToken(token) => Body::LearnerToken { request: header, token },
             Control::Invite(_, invitee)
-                if !self.check_name_and_address(ctx, header.txid, &invitee) =>
+                if !self.ensure_name_is_free(ctx, header.txid, &invitee) =>
             {
                 return;
             }
@@ -133,8 +133,8 @@ impl LeaderRole {
                 Ok(None) => return self.reply_unchanged(ctx, header.txid),
                 Err(error) => return self.abort(ctx, header.txid, vec![error]),
             },
-            Control::Toggle(switch) => match ctx.head.is_switch_changed(header.txid, switch) {
-                Ok(true) => Body::Toggle { request: header, toggle: switch },
+            Control::Toggle(toggle) => match ctx.head.would_toggle(header.txid, toggle) {
+                Ok(true) => Body::Toggle { request: header, toggle },
                 Ok(false) => return self.reply_unchanged(ctx, header.txid),
                 Err(error) => return self.abort(ctx, header.txid, vec![error]),
             },
@@ -221,7 +221,7 @@ impl LeaderRole {
 
     /// Returns whether the name and the address of the node are free. If a silent member has them, removes it, and
     /// the origin asks again (PROTOCOL G2).
-    fn check_name_and_address(
+    fn ensure_name_is_free(
         &mut self,
         ctx: &mut AgentContext,
         txid: TxId,
@@ -249,14 +249,14 @@ impl LeaderRole {
         request: &LeaderRequest,
         applicant: Applicant,
     ) {
-        if let Some(earlier) = ctx.head.joined_without_start(&applicant) {
+        if let Some(earlier) = ctx.head.unstarted_member(&applicant) {
             // The origin sends the request again until the earlier member is removed.
             ctx.role_events.push(RoleEvent::JoinRepeated(earlier));
             return self.term_state.forget(request.txid());
         }
-        let allowed = ctx.head.check_join(ctx.now, &applicant);
-        let allowed = allowed.and_then(|()| check_pair_not_full(ctx));
-        if let Err(error) = allowed.and_then(|()| adopt_initial_layout(ctx)) {
+        let join_check = ctx.head.check_join(ctx.now, &applicant);
+        let join_check = join_check.and_then(|()| check_pair_not_full(ctx));
+        if let Err(error) = join_check.and_then(|()| adopt_initial_layout(ctx)) {
             return self.abort(ctx, request.txid(), vec![error]);
         }
         let Applicant { token, name, address, key, .. } = applicant;
@@ -318,7 +318,7 @@ impl LeaderRole {
         // Without a session, this is the removal of a quarantined member. That member does not vote
         // any more, so no majority depends on it.
         if request.session().is_some()
-            && let Some(error) = majority_lost_without(ctx, member)
+            && let Some(error) = quorum_loss_error(ctx, member)
         {
             return self.abort(ctx, txid, vec![error]);
         }
@@ -452,7 +452,7 @@ fn next_level(ctx: &AgentContext) -> Result<Option<FeatureLevel>, RequestError> 
 /// `member`, because then no member could be removed or admitted any more. While another change
 /// of members is pending, returns no error: the result is not known yet, and nothing is
 /// proposed.
-fn majority_lost_without(ctx: &AgentContext, member: Incarnation) -> Option<RequestError> {
+fn quorum_loss_error(ctx: &AgentContext, member: Incarnation) -> Option<RequestError> {
     let mut voters = ctx.node.conf_state().voters;
     if !voters.contains(&member) || ctx.node.has_pending_membership() {
         return None;
@@ -471,9 +471,9 @@ fn majority_lost_without(ctx: &AgentContext, member: Incarnation) -> Option<Requ
 
 impl Head {
     /// Returns whether the request would change the value of the switch.
-    fn is_switch_changed(&self, txid: TxId, switch: Toggle) -> Result<bool, RequestError> {
+    fn would_toggle(&self, txid: TxId, toggle: Toggle) -> Result<bool, RequestError> {
         let head = self.state().ok_or_else(errors::no_leader)?;
-        match (switch, pending_commit(head)) {
+        match (toggle, pending_commit(head)) {
             // Nobody could confirm the commit.
             (Toggle::ReadOnly(true), Some(pending)) => {
                 Err(errors::in_use(errors::pending_commit_message(&pending, None)))
@@ -507,7 +507,7 @@ impl Head {
 
     /// Returns the member as which the owner of this token has joined before, if it was interrupted
     /// before it could start.
-    fn joined_without_start(&self, applicant: &Applicant) -> Option<Incarnation> {
+    fn unstarted_member(&self, applicant: &Applicant) -> Option<Incarnation> {
         let head = self.state()?;
         let known = head.tokens.iter().find(|known| known.digest == applicant.token)?;
         let member = head.member(known.replaces?)?;

@@ -17,7 +17,7 @@ impl LeaderRole {
     /// Makes the nodes node-local that the YANG modules mark, once in each term. This only copies data,
     /// so it does not wait for members.
     pub(super) fn adopt_marked_paths(&mut self, ctx: &mut AgentContext) {
-        let Some(head) = ctx.head.state().filter(|_| !self.term_state.has_marked_paths) else {
+        let Some(head) = ctx.head.state().filter(|_| !self.term_state.has_adopted_paths) else {
             return;
         };
         let is_up = head
@@ -28,7 +28,7 @@ impl LeaderRole {
         }
         let current = head.running.layout_paths();
         let paths = Layout::fitted(&ctx.schema, &current).paths().clone();
-        self.term_state.has_marked_paths = paths == current || {
+        self.term_state.has_adopted_paths = paths == current || {
             let request = ctx.core.next_request_header(
                 Author::Agent(AgentTask::Membership),
                 SmolStr::default(),

@@ -139,6 +139,6 @@ fn check_lock(
 
 /// Returns whether a session is open, as far as this node knows.
 fn is_open(ctx: &AgentContext, session: SessionKey) -> bool {
-    let own = session.incarnation == ctx.parameters.incarnation;
-    !ctx.head.is_session_over(session) && (!own || ctx.origin.is_open(session.id))
+    let is_own = session.incarnation == ctx.parameters.incarnation;
+    !ctx.head.is_session_over(session) && (!is_own || ctx.origin.is_open(session.id))
 }

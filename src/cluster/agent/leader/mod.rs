@@ -28,7 +28,7 @@ pub(super) struct LeaderRole {
     term_state: TermState,
     validations: Validations,
     silent_members: members::silent::SilentMembers,
-    pairing: Option<members::pair::ProposedPairing>,
+    last_arming: Option<members::pair::ProposedArming>,
     handover: members::handover::Handover,
 }
 
@@ -36,7 +36,7 @@ impl LeaderRole {
     /// Records that this node was elected.
     pub(super) fn on_elected(&mut self) {
         self.silent_members = members::silent::SilentMembers::default();
-        self.pairing = None;
+        self.last_arming = None;
     }
 
     /// Records the members that nobody reaches now.
@@ -60,7 +60,7 @@ impl LeaderRole {
 
     /// Returns the members whose verdicts are missing, each with the number of the slot.
     pub(super) fn awaited_verdicts(&self) -> impl Iterator<Item = (Incarnation, u64)> {
-        self.validations.awaited()
+        self.validations.awaited_verdicts()
     }
 
     /// Returns the oldest commit that waits until the members have applied it.

@@ -86,12 +86,13 @@ fn propose_with(
     let mut entry = Entry { level: state.level, term, body };
     let next = LogIndex(ctx.node.last_index().0.saturating_add(1));
     let expected = Position { index: next, term };
-    let knowledge =
+    let apply_ctx =
         ApplyContext { schema: &ctx.schema, result, majority_digest: None, rules: ctx.rules };
-    let (mut after, applied) = apply(state, expected, &entry, knowledge);
+    let (mut after, applied) = apply(state, expected, &entry, apply_ctx);
     let takes_effect = matches!(applied, Applied::Done(_));
-    let decides = matches!(entry.body, Body::Decision(_) | Body::Lock { .. } | Body::Unlock { .. });
-    if !takes_effect && (!decides || ctx.rules.hold(Rule::DecidesOnHead)) {
+    let is_decision =
+        matches!(entry.body, Body::Decision(_) | Body::Lock { .. } | Body::Unlock { .. });
+    if !takes_effect && (!is_decision || ctx.rules.hold(Rule::DecidesOnHead)) {
         return Err(ProposalError::NoEffect);
     }
 

@@ -102,7 +102,7 @@ impl LeaderRole {
             && head.policy == Policy::FullySynchronous
         {
             let reason = "it is starting, and the policy requires every participant";
-            let error = errors::refused(&member.name, &participant.name, reason);
+            let error = errors::participant_refused(&member.name, &participant.name, reason);
             return self.abort(ctx, request.txid(), vec![error]);
         }
 
@@ -112,7 +112,7 @@ impl LeaderRole {
         };
         let missing = missing_validators(ctx, request, &evaluated, is_registered);
         if !missing.is_empty() {
-            attempt.earlier = attempt.is_costly().then_some(evaluated);
+            attempt.earlier = attempt.ran_in_background().then_some(evaluated);
             return self.await_validators(ctx, attempt, missing);
         }
 
@@ -174,7 +174,11 @@ impl LeaderRole {
     }
 
     /// Drops the undecided changes of a session that has ended.
-    pub(in crate::agent) fn drop_undecided(&mut self, ctx: &mut AgentContext, session: SessionKey) {
+    pub(in crate::agent) fn abort_session_requests(
+        &mut self,
+        ctx: &mut AgentContext,
+        session: SessionKey,
+    ) {
         let is_of_session = |request: &LeaderRequest| request.session() == Some(session);
         let session_over = || errors::operation_failed("the session is over");
         for number in self.validations.slots_of(session).into_iter().rev() {
@@ -182,7 +186,7 @@ impl LeaderRole {
             self.finish_validation(ctx, Some(end));
         }
 
-        let mut dropped = self.stop_changes_of(ctx, session);
+        let mut dropped = self.cancel_evaluations_of(ctx, session);
         dropped.extend(self.term_state.validator_waits.drop_changes_of(session));
         let mut should_drop = |request: &LeaderRequest| {
             let should_drop = is_of_session(request);
@@ -191,7 +195,7 @@ impl LeaderRole {
         };
         self.validations.drop_blocked(&mut should_drop);
         self.term_state.queue.retain(|waiting| !should_drop(waiting.request()));
-        self.term_state.confirmations.retain(|request| !should_drop(request));
+        self.term_state.waiting_confirms.retain(|request| !should_drop(request));
         for txid in dropped {
             self.abort(ctx, txid, vec![session_over()]);
         }

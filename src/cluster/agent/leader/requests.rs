@@ -46,7 +46,7 @@ struct HeldConclusion {
     txid: TxId,
     conclusion: Conclusion,
     /// The last entry that the head contained.
-    after: LogIndex,
+    last_index: LogIndex,
 }
 
 /// The state that a leader keeps for one term.
@@ -59,9 +59,9 @@ pub(super) struct TermState {
     /// Requests of other members that arrived before this leader could decide anything.
     early_requests: Vec<(Incarnation, TxRequest, Option<SmolStr>)>,
     requests: BTreeMap<TxId, RequestState>,
-    /// For each origin and boot: the highest `low` that it has sent, which is the number of its
+    /// For each origin and boot: the highest `lowest_open` that it has sent, which is the number of its
     /// lowest open request.
-    floors: BTreeMap<(Incarnation, u64), u64>,
+    lowest_open: BTreeMap<(Incarnation, u64), u64>,
     held_conclusions: ReadIndex<HeldConclusion>,
     /// The test-only requests that participants are validating, each with its read index query.
     reserved_queries: BTreeMap<TxId, u64>,
@@ -69,11 +69,11 @@ pub(super) struct TermState {
     pending_acks: BTreeSet<PendingAck>,
     /// Commits that may confirm a pending confirmed commit. They wait until its age is known
     /// (PROTOCOL U1).
-    pub(super) confirmations: VecDeque<LeaderRequest>,
+    pub(super) waiting_confirms: VecDeque<LeaderRequest>,
     /// The time since when a learner that is ready to vote waits for a second one.
     pub(super) second_learner_since: Option<Timestamp>,
     /// True if the layout contains the paths that the YANG modules mark.
-    pub(super) has_marked_paths: bool,
+    pub(super) has_adopted_paths: bool,
     pub(super) candidate_queue: CandidateQueue,
     pub(super) validator_waits: ValidatorWaits,
 }
@@ -81,7 +81,7 @@ pub(super) struct TermState {
 impl TermState {
     /// Returns the number of requests that wait to be evaluated.
     pub(in crate::agent) fn queue_length(&self) -> usize {
-        self.queue.len().saturating_add(self.confirmations.len())
+        self.queue.len().saturating_add(self.waiting_confirms.len())
     }
 
     /// Returns the oldest commit that waits until the members have applied it.
@@ -223,7 +223,7 @@ impl LeaderRole {
         if head.outcomes.contains_key(&txid) || head.applied_requests.contains(&txid) {
             return;
         }
-        let floor = self.term_state.floors.get(&(txid.incarnation, txid.boot));
+        let floor = self.term_state.lowest_open.get(&(txid.incarnation, txid.boot));
         if floor.is_some_and(|floor| txid.seq < *floor) {
             // This is a late copy: its origin has already received the answer (PROTOCOL F2).
             return;
@@ -234,14 +234,18 @@ impl LeaderRole {
         let closed =
             member.is_none_or(|member| member.boot.counter != txid.boot || txid.seq < member.floor);
         if closed && !is_node_up {
-            return self.conclude(ctx, txid, Conclusion::Abort(vec![errors::expired(txid)]));
+            return self.conclude(
+                ctx,
+                txid,
+                Conclusion::Abort(vec![errors::request_expired(txid)]),
+            );
         }
         self.forget_below(txid, request.header.lowest_open);
         self.term_state.requests.insert(txid, RequestState::InProgress);
         match &request.content {
             RequestContent::SessionEnd(session) => {
                 let session = *session;
-                self.drop_undecided(ctx, session);
+                self.abort_session_requests(ctx, session);
                 self.handle_session_end(ctx, request, session);
             }
             RequestContent::Control(_) => self.handle_control(ctx, request),
@@ -261,13 +265,13 @@ impl LeaderRole {
     /// can be lost any more.
     fn conclude(&mut self, ctx: &mut AgentContext, txid: TxId, conclusion: Conclusion) {
         let query = self.term_state.reserved_queries.remove(&txid);
-        let seen = ctx.head.last_index();
+        let head_index = ctx.head.last_index();
         let proven = ctx.rules.hold(Rule::ProvenConclusions);
-        if (ctx.peers.is_alone || !proven) && seen.is_none() {
+        if (ctx.peers.is_alone || !proven) && head_index.is_none() {
             return self.send_conclusion(ctx, txid, conclusion);
         }
-        let after = seen.unwrap_or(ctx.applied);
-        let held = HeldConclusion { txid, conclusion, after };
+        let after = head_index.unwrap_or(ctx.applied);
+        let held = HeldConclusion { txid, conclusion, last_index: after };
         let Some(query) = query else { return self.term_state.held_conclusions.add_request(held) };
 
         self.term_state.held_conclusions.add_reserved(query, held);
@@ -293,8 +297,8 @@ impl LeaderRole {
 
     fn send_conclusion(&mut self, ctx: &mut AgentContext, txid: TxId, conclusion: Conclusion) {
         let term = ctx.node.term();
-        let own = txid.incarnation == ctx.parameters.incarnation;
-        if own {
+        let is_own = txid.incarnation == ctx.parameters.incarnation;
+        if is_own {
             self.term_state.requests.remove(&txid);
             return ctx.role_events.push(RoleEvent::Concluded { txid, term, conclusion });
         }
@@ -338,11 +342,11 @@ impl LeaderRole {
     /// Sends the conclusions that depend on nothing that can be lost any more, in their order.
     pub(in crate::agent) fn release_conclusions(&mut self, ctx: &mut AgentContext) {
         if ctx.peers.is_alone {
-            self.term_state.held_conclusions.serve_all();
+            self.term_state.held_conclusions.mark_all_served();
         }
         let applied = ctx.applied;
         while let Some(held) =
-            self.term_state.held_conclusions.pop_served(|first| first.after <= applied)
+            self.term_state.held_conclusions.pop_served(|first| first.last_index <= applied)
         {
             self.send_conclusion(ctx, held.txid, held.conclusion);
         }
@@ -442,12 +446,12 @@ impl LeaderRole {
         if is_busy { None } else { self.term_state.candidate_queue.pop_next() }
     }
 
-    /// Forgets the conclusions for requests below `low`, because their origin has received them.
-    fn forget_below(&mut self, txid: TxId, low: u64) {
-        let floor = self.term_state.floors.entry((txid.incarnation, txid.boot)).or_default();
-        *floor = low.max(*floor);
+    /// Forgets the conclusions for requests below `lowest_open`, because their origin has received them.
+    fn forget_below(&mut self, txid: TxId, lowest_open: u64) {
+        let floor = self.term_state.lowest_open.entry((txid.incarnation, txid.boot)).or_default();
+        *floor = lowest_open.max(*floor);
         let first = TxId { seq: 0, ..txid };
-        let end = TxId { seq: low, ..txid };
+        let end = TxId { seq: lowest_open, ..txid };
         let old: Vec<TxId> =
             self.term_state.requests.range(first..end).map(|(txid, _)| *txid).collect();
         for txid in old {

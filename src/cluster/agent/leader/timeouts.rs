@@ -41,10 +41,10 @@ impl LeaderRole {
 
     /// Evaluates the commits that wait for the age of the confirmed commit, if it is known now.
     fn resume_confirmations(&mut self, ctx: &mut AgentContext) {
-        if self.term_state.confirmations.is_empty() || !check_confirm_timeout(ctx) {
+        if self.term_state.waiting_confirms.is_empty() || !poll_confirm_timeout(ctx) {
             return;
         }
-        for request in std::mem::take(&mut self.term_state.confirmations) {
+        for request in std::mem::take(&mut self.term_state.waiting_confirms) {
             self.start_or_enqueue(ctx, request);
         }
     }
@@ -69,11 +69,11 @@ fn is_confirm_timer_lost(ctx: &AgentContext) -> bool {
     let Some(pending) = ctx.head.state().and_then(|head| head.confirmed.as_ref()) else {
         return false;
     };
-    let own = (ctx.parameters.incarnation, ctx.parameters.boot.counter);
+    let own_boot = (ctx.parameters.incarnation, ctx.parameters.boot.counter);
     let has_reported = |(member, _): &(Incarnation, u64)| {
         ctx.peers.last_seen_at(*member).is_some_and(|at| at > ctx.head.elected_at())
     };
-    let silent = !pending.alive_boots.iter().any(|alive| *alive == own || has_reported(alive));
+    let silent = !pending.alive_boots.iter().any(|alive| *alive == own_boot || has_reported(alive));
     let waited = ctx.now.monotonic.ms_since(ctx.head.elected_at()) >= START_WAIT_MS;
     pending.alive_boots.is_empty() || silent && waited
 }
@@ -81,15 +81,15 @@ fn is_confirm_timer_lost(ctx: &AgentContext) -> bool {
 /// Rolls the pending confirmed commit back if it has timed out. Returns false if its age is
 /// unknown, because no member that has counted it from the beginning has reported in this term.
 /// Until then, requests that may confirm it have to wait (PROTOCOL U1).
-pub(super) fn check_confirm_timeout(ctx: &mut AgentContext) -> bool {
+pub(super) fn poll_confirm_timeout(ctx: &mut AgentContext) -> bool {
     if !ctx.rules.hold(Rule::AgeBeforeRequests) {
         return true;
     }
     roll_back_if_due(ctx);
-    let own = (ctx.parameters.incarnation, ctx.parameters.boot.counter);
+    let own_boot = (ctx.parameters.incarnation, ctx.parameters.boot.counter);
     ctx.head.state().and_then(|head| head.confirmed.as_ref()).is_none_or(|pending| {
         let knows = |alive: &(Incarnation, u64)| {
-            *alive == own || ctx.peers.has_reported_age(alive.0, pending.generation)
+            *alive == own_boot || ctx.peers.has_reported_age(alive.0, pending.generation)
         };
         pending.alive_boots.iter().any(knows)
     })

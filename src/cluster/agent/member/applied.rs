@@ -151,7 +151,7 @@ impl MemberRole {
         before: &Running,
         body: &Body,
     ) {
-        ctx.info.committed = ctx.info.committed.saturating_add(1);
+        ctx.info.committed_count = ctx.info.committed_count.saturating_add(1);
         ctx.core.info.headroom.record_change(&ctx.core.state);
         ctx.info.replaced_bytes +=
             ctx.state.kept_revisions.newest().map_or(0, |kept| kept.weight());

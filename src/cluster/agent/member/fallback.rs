@@ -17,7 +17,7 @@ use quorate_model::yang::tree::Tree;
 impl MemberRole {
     /// Falls back if there is no leader, and the pending confirmed commit has timed out.
     pub(in crate::agent) fn fall_back_when_due(&mut self, ctx: &mut AgentContext) {
-        let Some(((_, since), pending)) = ctx.confirmed_since.zip(ctx.state.confirmed.as_ref())
+        let Some(((_, since), pending)) = ctx.confirm_timer.zip(ctx.state.confirmed.as_ref())
         else {
             return;
         };

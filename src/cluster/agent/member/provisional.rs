@@ -252,7 +252,7 @@ impl MemberRole {
             Ok(outcome) => self.on_provisional_evaluated(ctx, from, back_to, outcome),
             Err(Stopped) => {
                 ctx.evaluate_in_background(
-                    EvaluationPurpose::Provisional { from, back_to },
+                    EvaluationPurpose::Provisional { from, fallback_to: back_to },
                     evaluation,
                 );
             }

@@ -98,7 +98,7 @@ impl Pairing {
         }
 
         // The card passes through earlier voter sets while it replays its log.
-        let kept = &mut core.parameters.models.kept.arming;
+        let kept = &mut core.parameters.models.carried_over.arming;
         let Some(kept) = kept.take_if(|kept| core.applied >= kept.applied) else { return };
         if core.applied == kept.applied && core.rules.hold(Rule::ArmedAcrossSwitch) {
             // The partner does the same work as this card.

@@ -71,7 +71,7 @@ impl Pairing {
     ) -> Option<SmolStr> {
         let now = core.now.monotonic;
         if other_member(core).is_some_and(|partner| has_started(core, partner)) {
-            core.parameters.seeds.started_without = None;
+            core.parameters.seeds.absent_partner = None;
         }
 
         let Some(partner) = self.absent_partner(core, peers) else {

@@ -63,7 +63,7 @@ impl Pairing {
             expects_failover: self.expects_failover(core),
             awaits_partner: self.awaits_partner() && core.node.is_only_voter(),
             absence_failure: self.lone_start.check.failure.clone(),
-            started_without: core.parameters.seeds.started_without.clone(),
+            started_without: core.parameters.seeds.absent_partner.clone(),
             fences_succeeded: self.fence.succeeded,
             fences_failed: self.fence.failed,
         }

@@ -118,7 +118,7 @@ impl Peers {
         generation: LogIndex,
     ) -> u64 {
         let reported = self.followers.values().filter_map(|follower| follower.confirmed_age);
-        let own = core.confirmed_age(now);
+        let own = core.confirmed_commit_age(now);
         let any = !core.rules.hold(Rule::AgeOfGeneration);
         let ages = reported
             .chain(own)

@@ -47,7 +47,7 @@ impl Peers {
         let keepalive = Keepalive {
             sent: core.now.monotonic,
             applied: core.applied,
-            confirmed: core.confirmed_age(core.now),
+            confirmed: core.confirmed_commit_age(core.now),
             is_overloaded: own.is_overloaded || own.has_long_write,
             free_space: FreeSpace {
                 is_short: core.node.lacks_space() || cannot_read,

@@ -23,7 +23,7 @@ use crate::agent::core::{Core, Phase};
 use crate::agent::effects::{Lease, MemberList, ToPeer};
 use crate::agent::pair::Pairing;
 use crate::agent::peers::divergence_reports::ReceivedDivergence;
-use crate::agent::request::access_control::UnloggedChanges;
+use crate::agent::request::access_control::UnauditedChanges;
 use crate::agent::sharing::ApplicationReports;
 use crate::limits::{BUSY_LEADER_MS, KEEPALIVE_MS, LEASE_MS};
 use crate::logging;
@@ -53,7 +53,7 @@ pub(in crate::agent) struct Peers {
     /// The other members that have reported diverged data.
     pub(in crate::agent) divergence_reports: BTreeMap<Incarnation, ReceivedDivergence>,
     /// The changes that their origins may not have audited yet. Only a leader uses it.
-    pub(in crate::agent) unaudited: UnloggedChanges,
+    pub(in crate::agent) unaudited: UnauditedChanges,
     /// True if a member whose key is not known here has tried to connect since the last connection
     /// to a known member.
     has_seen_unknown: bool,
@@ -165,7 +165,7 @@ impl Peers {
             followers: BTreeMap::new(),
             removed: BTreeMap::new(),
             boots: BTreeMap::new(),
-            unaudited: UnloggedChanges::default(),
+            unaudited: UnauditedChanges::default(),
             busy_leader: None,
             published_lease: None,
             published_members: MemberList::default(),
@@ -324,7 +324,7 @@ impl Peers {
             self.settings.resend_to(peer);
             self.settings.send_password_paths(peer, &mut core.effects.sends);
         }
-        core.info.refused.remove(&peer);
+        core.info.refused_peers.remove(&peer);
         self.has_seen_unknown = false;
         core.view_is_stale = true;
         Self::send_hello(core, peer);

@@ -21,7 +21,7 @@ impl Peers {
     pub(in crate::agent) fn record_refusal(core: &mut Core, peer: Incarnation, why: String) {
         if core.state.member(peer).is_some() {
             let why = with_names(core, why);
-            core.info.refused.insert(peer, (why, core.now.monotonic));
+            core.info.refused_peers.insert(peer, (why, core.now.monotonic));
             core.view_is_stale = true;
         }
     }

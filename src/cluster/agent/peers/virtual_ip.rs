@@ -255,7 +255,7 @@ fn yields_addresses(core: &Core, peers: &mut Peers, pair: &Pairing) -> bool {
         partner < core.parameters.incarnation && peers.reaches(core, partner)
     };
     let partner_keeps = pair.is_split() && pair.partner_in_pair(core).is_some_and(is_older);
-    if partner_keeps || core.info.foreign_members.holds_addresses(now) {
+    if partner_keeps || core.info.foreign_members.has_vip_holder(now) {
         peers.virtual_ip.yielded_at = Some(now);
     }
 

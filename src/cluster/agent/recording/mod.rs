@@ -10,7 +10,7 @@ use crate::agent::Parameters;
 use crate::agent::effects::Effects;
 use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::event::SessionEvent;
-use crate::agent::input::{AgentStart, Input};
+use crate::agent::input::{AgentInit, Input};
 use crate::raft::{EntryPayload, LogPosition, RaftConfig, RecoveredLog, SnapshotMeta};
 use crate::replication::message::FreeSpace;
 use crate::replication::snapshot::{self, SnapshotError};
@@ -157,8 +157,8 @@ pub enum RecordingError {
 
 impl StartRecord {
     /// Records the start of an agent.
-    fn from_start(start: &AgentStart) -> Result<Self, RecordingError> {
-        let AgentStart { schema, parameters, raft, log, state, free_space, conversion, .. } = start;
+    fn from_start(start: &AgentInit) -> Result<Self, RecordingError> {
+        let AgentInit { schema, parameters, raft, log, state, free_space, conversion, .. } = start;
         let data = |(data, why): &(Running, String)| {
             (
                 tree_bytes(&data.shared, schema),
@@ -221,7 +221,7 @@ impl Record<'_> {
 }
 
 /// Encodes the first bytes and the start record of a recording.
-pub fn encode_start(start: &AgentStart) -> Result<Vec<u8>, RecordingError> {
+pub fn encode_start(start: &AgentInit) -> Result<Vec<u8>, RecordingError> {
     let start = Record::Start(Box::new(StartRecord::from_start(start)?)).encode()?;
     Ok([MAGIC, &start].concat())
 }

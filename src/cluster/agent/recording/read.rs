@@ -2,7 +2,7 @@
 
 use super::{CandidateRecord, ConversionRecord, LENGTH_BYTES, MAGIC, Record, StartRecord};
 use crate::agent::event::SessionEvent;
-use crate::agent::input::{AgentStart, Input};
+use crate::agent::input::{AgentInit, Input};
 use crate::agent::member::model_conversion::Conversion;
 use crate::agent::request::wire::decode_tree;
 use crate::replication::message::PeerMessage;
@@ -35,8 +35,8 @@ pub(crate) enum ReplayError {
 }
 
 impl StartRecord {
-    /// Returns the `AgentStart` for an agent that repeats what the recorded one did.
-    pub(crate) fn into_start(self) -> Result<AgentStart, ReplayError> {
+    /// Returns the `AgentInit` for an agent that repeats what the recorded one did.
+    pub(crate) fn into_start(self) -> Result<AgentInit, ReplayError> {
         let (models, earlier): (ModelTexts, Vec<ModelTexts>) =
             serde_json::from_str(&self.models)
                 .map_err(|error| ReplayError::Data(error.to_string()))?;
@@ -65,7 +65,7 @@ impl StartRecord {
             }
             None => None,
         };
-        Ok(AgentStart {
+        Ok(AgentInit {
             parameters: self.parameters,
             raft: self.raft,
             log: self.log,

@@ -32,9 +32,9 @@ pub fn replay(mut state: State, entries: &[LogEntry], schema: &Schema) -> Result
         let decoded =
             Entry::decode_shared(&bytes).map_err(|error| unreadable_entry(error.to_string()))?;
         let position = Position { index, term: entry.term };
-        let knowledge =
+        let apply_ctx =
             ApplyContext { schema, result: None, majority_digest: None, rules: Rules::default() };
-        let (next, applied) = apply(&state, position, &decoded, knowledge);
+        let (next, applied) = apply(&state, position, &decoded, apply_ctx);
         match applied {
             Applied::Void | Applied::Duplicate | Applied::Done(_) => state = next,
             Applied::Unreadable(reason) => return Err(unreadable_entry_error(index, &reason)),

@@ -28,16 +28,22 @@ pub(in crate::agent) struct ForeignMembers(BTreeMap<String, ForeignMember>);
 struct ForeignMember {
     last_seen: Timestamp,
     /// The last report on its cluster, with the time.
-    side: Option<(OtherCluster, Timestamp)>,
+    other_cluster: Option<(OtherCluster, Timestamp)>,
 }
 
 impl ForeignMembers {
-    fn record_contact(&mut self, now: Timestamp, address: String, side: Option<OtherCluster>) {
+    fn record_contact(
+        &mut self,
+        now: Timestamp,
+        address: String,
+        other_cluster: Option<OtherCluster>,
+    ) {
         self.0.retain(|_, member| now.ms_since(member.last_seen) <= FOREIGN_MEMBER_MS);
 
         let member = self.0.entry(address).or_default();
         member.last_seen = now;
-        member.side = side.map(|side| (side, now)).or(member.side);
+        member.other_cluster =
+            other_cluster.map(|other_cluster| (other_cluster, now)).or(member.other_cluster);
 
         if self.0.len() > MEMBERS_MAX {
             self.0.pop_last();
@@ -62,17 +68,18 @@ impl ForeignMembers {
     }
 
     /// Returns whether this member must leave the virtual addresses to a foreign member.
-    pub(in crate::agent) fn holds_addresses(&self, now: Timestamp) -> bool {
-        let mut other_sides = self.0.values().filter_map(|member| member.side);
-        other_sides
-            .any(|(side, at)| side.keeps_addresses && now.ms_since(at) <= OTHER_CLUSTER_TTL_MS)
+    pub(in crate::agent) fn has_vip_holder(&self, now: Timestamp) -> bool {
+        let mut other_sides = self.0.values().filter_map(|member| member.other_cluster);
+        other_sides.any(|(other_cluster, at)| {
+            other_cluster.keeps_addresses && now.ms_since(at) <= OTHER_CLUSTER_TTL_MS
+        })
     }
 
     /// Returns the address of a foreign member that can admit this node.
     fn address_with_leader(&self, now: Timestamp) -> Option<String> {
         let admits = |member: &ForeignMember| {
             now.ms_since(member.last_seen) <= OTHER_CLUSTER_TTL_MS
-                && member.side.is_none_or(|(side, _)| side.has_leader)
+                && member.other_cluster.is_none_or(|(other_cluster, _)| other_cluster.has_leader)
         };
         self.0.iter().find(|(_, member)| admits(member)).map(|(address, _)| address.clone())
     }
@@ -83,7 +90,7 @@ impl Agent {
     pub(in crate::agent) fn on_foreign_member(
         &mut self,
         address: String,
-        side: Option<OtherCluster>,
+        other_cluster: Option<OtherCluster>,
     ) {
         let ctx = &mut self.ctx;
 
@@ -93,7 +100,11 @@ impl Agent {
             return;
         }
 
-        ctx.core.info.foreign_members.record_contact(ctx.core.now.monotonic, address, side);
+        ctx.core.info.foreign_members.record_contact(
+            ctx.core.now.monotonic,
+            address,
+            other_cluster,
+        );
         ctx.view_is_stale = true;
     }
 
@@ -106,8 +117,8 @@ impl Agent {
         let loses_nothing = if ctx.phase == Phase::Quarantined {
             !ctx.parameters.keeps_data
         } else {
-            let own = ctx.node.last_position();
-            ctx.peers.log_ends.get(&by).is_some_and(|last| !is_ahead(own, *last))
+            let own_last = ctx.node.last_position();
+            ctx.peers.log_ends.get(&by).is_some_and(|last| !is_ahead(own_last, *last))
         };
         if loses_nothing || !ctx.rules.hold(Rule::OwnChangesStay) {
             self.leave_for_survivor(by);
@@ -120,7 +131,7 @@ impl Agent {
         &mut self,
         by: Incarnation,
         fork: Option<Fork>,
-        side: Option<OtherCluster>,
+        other_cluster: Option<OtherCluster>,
     ) {
         let ctx = &self.ctx;
         let Some(survivor) = ctx.state.member(by).filter(|_| ctx.effects.fatal.is_none()) else {
@@ -131,7 +142,7 @@ impl Agent {
         if loses_nothing || !ctx.rules.hold(Rule::OwnChangesStay) {
             self.leave_for_survivor(by);
         } else {
-            self.on_foreign_member(survivor.address.to_string(), side);
+            self.on_foreign_member(survivor.address.to_string(), other_cluster);
         }
     }
 
@@ -213,14 +224,14 @@ fn plan_rejoin(ctx: &AgentContext) -> Result<NextStart, &'static str> {
 /// Returns whether a survivor has every change in the log of this member.
 fn has_all_changes(ctx: &AgentContext, fork: &Fork) -> bool {
     // A member that is catching up must not leave a side that has gone on.
-    let own = ctx.node.last_position();
+    let own_last = ctx.node.last_position();
     let mut logs = ctx.peers.connected().iter().filter_map(|peer| ctx.peers.log_ends.get(peer));
-    if logs.any(|last| is_ahead(*last, own) && is_ahead(*last, fork.last)) {
+    if logs.any(|last| is_ahead(*last, own_last) && is_ahead(*last, fork.last)) {
         return false;
     }
 
     // Positions prove nothing about a log that contradicts others.
-    if !is_ahead(own, fork.last) && !ctx.parameters.keeps_data {
+    if !is_ahead(own_last, fork.last) && !ctx.parameters.keeps_data {
         return true;
     }
 

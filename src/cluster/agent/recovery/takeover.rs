@@ -160,10 +160,10 @@ impl Agent {
     }
 
     /// Lets a card lead, or take over by itself, after it has waited for its partner (P10).
-    pub(in crate::agent) fn start_alone_if_due(&mut self) {
+    pub(in crate::agent) fn poll_partner_wait(&mut self) {
         let ctx = &mut self.ctx;
         if ctx.pair.end_partner_wait(&ctx.core, &ctx.peers) {
-            ctx.campaign_if_alone();
+            ctx.campaign_if_sole_voter();
         }
         let Some(partner) = ctx.pair.poll_absence(&mut ctx.core, &ctx.peers) else {
             return;
@@ -306,9 +306,9 @@ fn check_lost_flag(ctx: &AgentContext, member: &Member, is_lost: bool) -> Result
 }
 
 fn newer_log_warning(ctx: &AgentContext, member: &Member) -> Option<String> {
-    let (name, own) = (&member.name, ctx.node.last_position());
+    let (name, own_last) = (&member.name, ctx.node.last_position());
     match ctx.peers.log_ends.get(&member.incarnation) {
-        Some(last) if !is_ahead(*last, own) => None,
+        Some(last) if !is_ahead(*last, own_last) => None,
         Some(_) => Some(format!(
             "{name} has a newer log than this node, so it may have acknowledged changes that are \
              missing here. To keep them, take over on {name} instead. With such changes, it does not \

@@ -52,8 +52,8 @@ impl Requester {
         steps: &Steps<'_>,
     ) -> Result<Option<Arc<Rights>>, Stopped> {
         let Some(nacm) = Nacm::from_tree(schema, running) else { return Ok(None) };
-        Ok(Some(match self.cached_rights.as_ref().filter(|known| known.follow_from(nacm)) {
-            Some(known) => Arc::clone(known),
+        Ok(Some(match self.cached_rights.as_ref().filter(|cached| cached.follow_from(nacm)) {
+            Some(cached) => Arc::clone(cached),
             None => Arc::new(Rights::new(schema, nacm, &self.identity, steps)?),
         }))
     }
@@ -68,10 +68,10 @@ impl RightsCache {
     /// Returns the user of a session for an evaluation, or `None` if nothing is checked.
     pub(in crate::agent) fn requester(&self, identity: &Identity) -> Option<Requester> {
         (!identity.recovery).then(|| {
-            let known = self.0.iter().find(|(known, _)| known == identity);
+            let cached = self.0.iter().find(|(cached, _)| cached == identity);
             Requester {
                 identity: identity.clone(),
-                cached_rights: known.map(|(_, rights)| Arc::clone(rights)),
+                cached_rights: cached.map(|(_, rights)| Arc::clone(rights)),
             }
         })
     }
@@ -84,8 +84,8 @@ impl RightsCache {
         bytes_max: usize,
     ) {
         let Some(rights) = rights.cloned() else { return };
-        match self.0.iter_mut().find(|(known, _)| known == identity) {
-            Some((_, known)) => *known = rights,
+        match self.0.iter_mut().find(|(cached, _)| cached == identity) {
+            Some((_, cached)) => *cached = rights,
             None => self.0.push_front((identity.clone(), rights)),
         }
         let mut bytes = 0;
@@ -133,14 +133,14 @@ pub(in crate::agent) struct RequestSource {
 
 /// A committed change that its origin may not have applied and logged yet.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::agent) struct UnloggedChange {
+pub(in crate::agent) struct UnauditedChange {
     pub(in crate::agent) index: LogIndex,
     pub(in crate::agent) revision: Revision,
     pub(in crate::agent) txid: TxId,
 }
 
 /// For each origin, at most `UNLOGGED_CHANGES_MAX` changes, oldest first.
-pub(in crate::agent) type UnloggedChanges = BTreeMap<Incarnation, VecDeque<UnloggedChange>>;
+pub(in crate::agent) type UnauditedChanges = BTreeMap<Incarnation, VecDeque<UnauditedChange>>;
 
 /// Returns whether the access rules of a state are enforced.
 pub(in crate::agent) fn enforcement(state: &State, own: &Schema) -> Enforcement {

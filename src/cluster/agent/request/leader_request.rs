@@ -184,7 +184,7 @@ impl ValidatedContent {
         Ok(match self {
             Self::Tree(tree, _) => Ok(tree.clone()),
             Self::Inline(edit) => {
-                edit.count(steps)?;
+                edit.charge_steps(steps)?;
                 with_final_values(schema, running, edit)
                     .and_then(|edit| tree_of(schema, running.seed, &edit))
                     .map_err(|error| errors::from_data_errors(vec![error]))
@@ -278,11 +278,11 @@ impl LeaderRequest {
     pub(in crate::agent) fn may_be_long(&self) -> bool {
         if let RequestContent::SharedCandidate(CandidateRequest::Edit { edit, .. }) = &self.content
         {
-            return edit.count(&Steps::only(EVALUATION_STEPS_AT_ONCE)).is_err();
+            return edit.charge_steps(&Steps::only(EVALUATION_STEPS_AT_ONCE)).is_err();
         }
         match self.content.change() {
             Some(RequestedChange::Edit(edit) | RequestedChange::Initial(edit)) => {
-                edit.count(&Steps::only(EVALUATION_STEPS_AT_ONCE)).is_err()
+                edit.charge_steps(&Steps::only(EVALUATION_STEPS_AT_ONCE)).is_err()
             }
             Some(
                 RequestedChange::Replace(..)

@@ -59,16 +59,8 @@ impl Core {
             boot: self.parameters.boot.counter,
             seq,
         };
-        let low = self.origin.oldest_pending.unwrap_or(seq);
-        RequestHeader {
-            txid,
-            lowest_open: low,
-            author,
-            user,
-            at,
-            message_id: None,
-            transaction: None,
-        }
+        let lowest_open = self.origin.oldest_pending.unwrap_or(seq);
+        RequestHeader { txid, lowest_open, author, user, at, message_id: None, transaction: None }
     }
 }
 

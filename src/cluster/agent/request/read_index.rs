@@ -84,7 +84,7 @@ impl<T> ReadIndex<T> {
 
     /// Marks all waiting requests as served, without an answer from a leader. Call this only if
     /// there is no other member, so that no other member can have become the leader.
-    pub(in crate::agent) fn serve_all(&mut self) {
+    pub(in crate::agent) fn mark_all_served(&mut self) {
         self.last_sent = self.last_sent.saturating_add(1);
         self.last_answered = self.last_sent;
     }
@@ -251,7 +251,7 @@ mod tests {
         "abcd".chars().for_each(|request| index.add_request(request));
         assert_eq!(index.remove_if(|request| "ac".contains(*request)), ['a', 'c']);
         assert_eq!(index.waiting().collect::<String>(), "bd");
-        index.serve_all();
+        index.mark_all_served();
         assert_eq!(index.pop_served(|request| *request == 'd'), None, "the first one is not done");
         assert_eq!(index.pop_served(|_| true), Some('b'));
     }

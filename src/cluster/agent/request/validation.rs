@@ -114,19 +114,19 @@ pub(in crate::agent) fn paths_overlap(paths: &[Vec<NodeId>], changed: &[KeyPath]
 }
 
 /// The data without whose application nothing may change.
-pub(in crate::agent) struct RequiredData {
+pub(in crate::agent) struct RequiredPaths {
     /// There are none if all data are meant.
-    own: Vec<(Vec<NodeId>, Influences)>,
+    paths: Vec<(Vec<NodeId>, Influences)>,
     /// These paths, and those of the data that decide about their defaults.
-    pub(in crate::agent) watched: Vec<Vec<NodeId>>,
+    pub(in crate::agent) watched_paths: Vec<Vec<NodeId>>,
 }
 
-impl RequiredData {
+impl RequiredPaths {
     pub(in crate::agent) fn new(schema: &Schema, paths: &[Vec<NodeId>]) -> Self {
         let own: Vec<_> =
             paths.iter().map(|path| (path.clone(), Influences::for_path(schema, path))).collect();
         let outside = own.iter().flat_map(|(_, influences)| influences.outside());
-        Self { watched: registered_paths(paths.iter().chain(outside)), own }
+        Self { watched_paths: registered_paths(paths.iter().chain(outside)), paths: own }
     }
 
     /// Returns whether a change may alter these data, or their defaults. Unlike `paths_overlap`,
@@ -162,7 +162,7 @@ impl RequiredData {
             };
             roots.iter().any(is_in) || directions.iter().any(switches)
         };
-        !roots.is_empty() && (self.own.is_empty() || self.own.iter().any(is_altered))
+        !roots.is_empty() && (self.paths.is_empty() || self.paths.iter().any(is_altered))
     }
 }
 

@@ -89,7 +89,7 @@ impl LeaderRequest {
             RequestContent::Control(control) => RequestBody::Control(control.clone()),
             RequestContent::SharedCandidate(request) => {
                 if let CandidateRequest::Edit { edit, .. } = request {
-                    edit.count(steps)?;
+                    edit.charge_steps(steps)?;
                 }
                 RequestBody::Shared(request.clone())
             }
@@ -126,7 +126,7 @@ impl LeaderRequest {
         let TxRequest {
             header: head,
             identity,
-            held_locks: held,
+            held_locks,
             test_only,
             comment,
             body,
@@ -138,7 +138,7 @@ impl LeaderRequest {
             Self {
                 header: head,
                 identity,
-                held_locks: held,
+                held_locks,
                 age,
                 test_only,
                 comment,
@@ -229,16 +229,16 @@ fn change_to_wire(
     change: &RequestedChange,
     schema: &Schema,
     LocalRunning { revision, tree: running }: LocalRunning<'_>,
-    Forwarding { is_first_send: is_new, .. }: Forwarding,
+    Forwarding { is_first_send, .. }: Forwarding,
     steps: &Steps<'_>,
 ) -> Result<ChangeToWire, Stopped> {
     Ok(Ok(Some(match change {
         RequestedChange::Edit(edit) => {
-            edit.count(steps)?;
+            edit.charge_steps(steps)?;
             RequestBody::Edit(Arc::clone(edit))
         }
         RequestedChange::Initial(edit) => {
-            edit.count(steps)?;
+            edit.charge_steps(steps)?;
             RequestBody::Initial(Arc::clone(edit))
         }
         RequestedChange::Replace(tree, explicit) => RequestBody::Replace(
@@ -260,7 +260,9 @@ fn change_to_wire(
             let rebased = candidate.rebase_within(schema, revision, running, steps)?;
             let (base, before, after) = match &rebased {
                 Ok(tree) => (revision, running, tree),
-                Err(conflicts) if is_new => return Ok(Err(errors::conflicts(conflicts.clone()))),
+                Err(conflicts) if is_first_send => {
+                    return Ok(Err(errors::conflicts(conflicts.clone())));
+                }
                 Err(_) => (candidate.base_revision(), candidate.base(), candidate.tree()),
             };
             RequestBody::Candidate(Box::new(CandidateChange {

@@ -2,7 +2,7 @@
 
 use crate::agent::context::AgentContext;
 use crate::agent::core::Phase;
-use crate::agent::request::access_control::UnloggedChange;
+use crate::agent::request::access_control::UnauditedChange;
 use crate::agent::session::SessionRole;
 use crate::limits::{PASSWORD_SEARCH_STEPS, UNLOGGED_CHANGES_MAX};
 use crate::logging;
@@ -52,7 +52,7 @@ impl SessionRole {
         }
 
         if let Some(txid) = txid.filter(|txid| ctx.peers.is_origin_connected(*txid)) {
-            unaudited_changes(ctx, txid.incarnation).push_back(UnloggedChange {
+            unaudited_changes(ctx, txid.incarnation).push_back(UnauditedChange {
                 index,
                 revision,
                 txid,
@@ -95,7 +95,7 @@ impl SessionRole {
         kept: usize,
     ) {
         while unaudited_changes(ctx, origin).len() > kept
-            && let Some(UnloggedChange { revision, txid, .. }) =
+            && let Some(UnauditedChange { revision, txid, .. }) =
                 unaudited_changes(ctx, origin).pop_front()
         {
             self.log_commit(ctx, revision, Some(txid));
@@ -220,7 +220,10 @@ fn warn_of_lost_access(ctx: &AgentContext, before: &Running) {
     }
 }
 
-fn unaudited_changes(ctx: &mut AgentContext, origin: Incarnation) -> &mut VecDeque<UnloggedChange> {
+fn unaudited_changes(
+    ctx: &mut AgentContext,
+    origin: Incarnation,
+) -> &mut VecDeque<UnauditedChange> {
     let applied = ctx.peers.applied_by(origin);
     let changes = ctx.peers.unaudited.entry(origin).or_default();
     changes.drain(..changes.partition_point(|change| change.index <= applied));

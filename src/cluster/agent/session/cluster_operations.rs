@@ -114,7 +114,7 @@ impl SessionRole {
             ClusterRequest::ReleaseApplication { name, may_release_required } => {
                 if ctx.state.level < KNOWN_VALIDATORS {
                     return ctx
-                        .release_unlogged(name, may_release_required)
+                        .release_locally(name, may_release_required)
                         .map(|()| Some(Answer::Ok));
                 }
                 Control::Validators(ValidatorChange::Release { name, may_release_required })
@@ -149,7 +149,7 @@ impl SessionRole {
                 return ctx.pair.test_fence(&ctx.core, &ctx.peers, from.reply).map(|()| None);
             }
             ClusterRequest::AcceptLoneStart => {
-                ctx.parameters.seeds.started_without = None;
+                ctx.parameters.seeds.absent_partner = None;
                 return Ok(Some(Answer::Ok));
             }
             ClusterRequest::TakeSnapshot => return take_snapshot(ctx).map(Some),

@@ -29,7 +29,7 @@ impl SessionRole {
 
     /// Requests the commit of the initial configuration, if running is empty.
     pub(in crate::agent) fn submit_initial_configuration(&mut self, ctx: &mut AgentContext) {
-        let Some(edit) = ctx.parameters.initial.take() else { return };
+        let Some(edit) = ctx.parameters.initial_config.take() else { return };
         if ctx.state.revision.0 != 0 {
             logging::info!("running is not empty: the initial configuration is ignored");
             return;

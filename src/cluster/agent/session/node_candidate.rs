@@ -9,7 +9,7 @@ use crate::agent::event::{Answer, RequestSender};
 use crate::agent::session::SessionRole;
 use crate::agent::status::blocker;
 use crate::agent::tracking::candidate_memory::{
-    MonitoredCandidate, OldBaseMonitor, limit_on_unconfirmed_base,
+    MonitoredCandidate, OldBaseMonitor, rollback_bytes_limit,
 };
 use crate::logging;
 use crate::replication::candidate::editors::{Editor, Editors};
@@ -153,7 +153,7 @@ impl SessionRole {
         let cause = if ctx.shares_candidate() {
             ctx.candidate_losses.ended_locks.extend(own.lock.take().map(|(session, _)| session));
             LossCause::Replaced
-        } else if own.old_base.is_exceeded(ctx, &ctx.state, watched) {
+        } else if own.old_base.measure_exceeds_limit(ctx, &ctx.state, watched) {
             LossCause::Memory
         } else {
             return;
@@ -177,7 +177,7 @@ impl SessionRole {
 
         // Without the lock, nothing shows that a candidate without changes is still in use.
         let is_abandoned = own.lock.is_none()
-            && own.candidate.is_idle()
+            && own.candidate.equals_base()
             && own.candidate.base_revision() != ctx.state.revision
             && own.rollback_state.author().is_none();
         if committed || is_abandoned || own.candidate.footprint().is_empty() {
@@ -256,7 +256,7 @@ impl SessionRole {
         // A session must not inherit the edits of another one that have changed nothing.
         if own.editor != Some(session)
             && own.rollback_state.author() != Some(session)
-            && candidate.is_idle()
+            && candidate.equals_base()
         {
             candidate.discard(ctx.state.revision, &ctx.own_view());
         }
@@ -264,10 +264,10 @@ impl SessionRole {
         let is_tested = test_option == TestOption::TestOnly;
         let is_kept = test_option != TestOption::TestOnly;
         let subject = EvaluationKind::Candidate(CandidateEdit {
-            unconfirmed_bytes_max: limit_on_unconfirmed_base(ctx, &ctx.state, &candidate),
+            rollback_bytes_max: rollback_bytes_limit(ctx, &ctx.state, &candidate),
             candidate,
             edit: Arc::new(edit),
-            is_tested,
+            must_validate: is_tested,
             bytes_max: ctx.memory_for_running(),
         });
         let mut evaluation = ctx.evaluation_on_applied(subject);

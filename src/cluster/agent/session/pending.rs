@@ -244,7 +244,7 @@ impl SessionRole {
             ctx.candidate_losses.ended_locks.remove(&session);
         }
         if self.changes_own_data(ctx, &pending.request) {
-            ctx.role_events.push(RoleEvent::OwnDataChanged);
+            ctx.role_events.push(RoleEvent::LocalDataChanged);
         }
         if let Some(reply) = pending.reply {
             let answer = transaction_answer(ctx, &pending)
@@ -264,7 +264,7 @@ impl SessionRole {
         errors: Vec<RequestError>,
     ) {
         let Some(pending) = self.take_pending(ctx, txid) else { return };
-        ctx.info.failed = ctx.info.failed.saturating_add(1);
+        ctx.info.failed_count = ctx.info.failed_count.saturating_add(1);
         ctx.view_is_stale = true;
         if let RequestContent::Control(body) = &pending.request.content {
             if let Control::Token(token)

@@ -51,7 +51,7 @@ impl Agent {
             last_term: self.ctx.node.last_position().term,
             applied: self.ctx.applied,
             state: self.ctx.state.clone(),
-            queue: self.leader.queue_length(),
+            queue_length: self.leader.queue_length(),
             info: self.ctx.info.clone(),
             now: self.ctx.now.monotonic,
             wall: self.ctx.now.wall,
@@ -73,10 +73,10 @@ impl Agent {
             reports,
             copies: self.sharing.copies(),
             own_data: self.member.local_data_state(&self.ctx),
-            before_unconfirmed: self.member.fallback_revision(&self.ctx),
+            fallback_revision: self.member.fallback_revision(&self.ctx),
             slowness: self.member.slowness(),
             running_bytes_max: self.ctx.memory_for_running(),
-            devices: self.ctx.peers.applications.clone(),
+            applications: self.ctx.peers.applications.clone(),
             helper_problem: self.ctx.peers.vip_problem(&self.ctx.core),
             held_addresses: self.ctx.peers.held_addresses(),
             address_claim: self.member.address_claim(&self.ctx),
@@ -86,7 +86,7 @@ impl Agent {
             editors: self
                 .candidate_content()
                 .filter(|(edited, rollback_state, _)| {
-                    !rollback_state.visible_to(edited, None).is_idle()
+                    !rollback_state.visible_to(edited, None).equals_base()
                 })
                 .map(|(_, _, editors)| editors.clone()),
         };
@@ -142,7 +142,7 @@ struct StatusSnapshot {
     last_term: Term,
     applied: LogIndex,
     state: State,
-    queue: usize,
+    queue_length: usize,
     info: StatusInfo,
     now: Timestamp,
     wall: WallTime,
@@ -165,10 +165,10 @@ struct StatusSnapshot {
     reports: KnownReports,
     copies: Arc<StateCopies>,
     own_data: OwnDataState,
-    before_unconfirmed: Option<Revision>,
+    fallback_revision: Option<Revision>,
     slowness: Slowness,
     running_bytes_max: usize,
-    devices: ApplicationReports,
+    applications: ApplicationReports,
     helper_problem: Option<HelperProblem>,
     held_addresses: Option<String>,
     address_claim: AddressClaim,
@@ -265,27 +265,27 @@ impl StatusSnapshot {
             access_control: enforcement(state, &self.schema),
             outgoing_voters: self.outgoing_voters(),
             members: state.members.iter().map(|member| self.member_state(member)).collect(),
-            committed: info.committed,
-            failed: info.failed,
+            committed: info.committed_count,
+            failed: info.failed_count,
             ack_degraded: info.ack_degraded.clone(),
             locks: self.locks.clone(),
             confirmed: self.confirmed(),
             candidate_changes: self.candidate_changes(),
-            queue: u64::try_from(self.queue).unwrap_or(u64::MAX),
+            queue: u64::try_from(self.queue_length).unwrap_or(u64::MAX),
             leadership_changes: info.leadership_changes,
             last_leadership_change: info.last_leadership_change,
             last_commit: last_commit(state),
             join_progress: info.join_progress,
-            set_aside: info.set_aside.clone(),
+            set_aside: info.set_aside_files.clone(),
             layout: state.running.layout_paths(),
             previous_members: departed_members(state),
             member_alarms: self.reports.alarms(state),
             removed_members: history_marks::removed_members(state),
-            member_applications: self.devices.remote_reports(state),
+            member_applications: self.applications.remote_reports(state),
             waits: self.reports.waits(),
             copies: self.copy_summaries(),
             own_data: self.own_data.clone(),
-            before_unconfirmed: self.before_unconfirmed.map(|revision| revision.0),
+            before_unconfirmed: self.fallback_revision.map(|revision| revision.0),
             events_ahead: self.events_ahead(),
             helper_problem: self.helper_problem,
             held_addresses: self.held_addresses.clone(),
@@ -295,7 +295,7 @@ impl StatusSnapshot {
             is_disk_slow: self.slowness.is_disk_slow,
             is_thread_slow: self.slowness.is_thread_slow,
             exceeded_memory: Some(self.running_bytes_max).filter(|max| state.memory_bound > *max),
-            exceeded_safe_memory: self.info.headroom.exceeded,
+            exceeded_safe_memory: self.info.headroom.exceeded_limit,
             tokens: state.tokens.iter().map(|token| token.digest).collect(),
             history: history(state),
         }
@@ -329,14 +329,14 @@ impl StatusSnapshot {
         let status = &self.status;
         let progress = status.peers.iter().find(|peer| peer.member == member.incarnation);
         let last_seen_ms = self.last_seen_ms.get(&member.incarnation).copied();
-        let own = member.incarnation == status.id;
+        let is_own = member.incarnation == status.id;
         let connected = self.connected.contains(&member.incarnation);
         let broken = self.broken_links.iter().filter(|link| link.contains(&member.incarnation));
         let others = broken.flatten().filter(|other| self.state.member(**other).is_some());
         let others = others.filter(|other| **other != member.incarnation);
         let empty_at =
             self.info.empty_members.get(&member.incarnation).filter(|_| status.leader.is_none());
-        let version = if own {
+        let version = if is_own {
             Some(env!("CARGO_PKG_VERSION").to_owned())
         } else {
             self.info.versions.get(&member.incarnation).cloned()
@@ -349,13 +349,13 @@ impl StatusSnapshot {
             incarnation: member.incarnation.0,
             address: member.address.to_string(),
             voter: status.conf_state.voters.contains(&member.incarnation),
-            connected: own || connected,
+            connected: is_own || connected,
             stays_learner: member.role.stays_learner,
             is_witness: member.role.is_witness,
             is_down: !member.is_up,
             broken_links: others.map(|other| self.name_of(*other)).collect(),
             newest_feature_level: member.newest_level.0,
-            active: own || connected && last_seen_ms.is_none_or(|ms| ms <= ACTIVE_MS),
+            active: is_own || connected && last_seen_ms.is_none_or(|ms| ms <= ACTIVE_MS),
             last_contact_ms: last_seen_ms,
             other_settings: differences.alarming,
             harmless_differences: differences.minor,

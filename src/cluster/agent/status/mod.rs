@@ -6,7 +6,7 @@ use crate::agent::Agent;
 use crate::agent::core::{Core, Phase};
 use crate::agent::recovery::split_brain::ForeignMembers;
 use crate::agent::session::node_candidate::NodeCandidate;
-use crate::agent::tracking::memory_capacity::Headroom;
+use crate::agent::tracking::memory_capacity::MemoryHeadroom;
 use crate::limits::REFUSAL_TTL_MS;
 use crate::replication::candidate::editors::Editors;
 use crate::replication::candidate::rollback::RollbackState;
@@ -29,8 +29,8 @@ use std::sync::Arc;
 /// Counters and other status information for operators.
 #[derive(Debug, Clone, Default)]
 pub(super) struct StatusInfo {
-    pub(super) committed: u64,
-    pub(super) failed: u64,
+    pub(super) committed_count: u64,
+    pub(super) failed_count: u64,
     pub(super) ack_degraded: AckDegraded,
     pub(super) leadership_changes: u64,
     pub(super) last_leadership_change: Option<WallTime>,
@@ -40,15 +40,15 @@ pub(super) struct StatusInfo {
     pub(super) previous_leader: Option<(Term, Incarnation)>,
     pub(super) snapshot_index: LogIndex,
     pub(super) join_progress: Option<JoinProgress>,
-    pub(super) set_aside: Vec<String>,
+    pub(super) set_aside_files: Vec<String>,
     /// The size of running in memory when it was last measured.
     pub(super) measured_bytes: usize,
-    pub(super) headroom: Headroom,
+    pub(super) headroom: MemoryHeadroom,
     /// See `View::replaced_bytes`.
     pub(super) replaced_bytes: u64,
     /// The members that run, but whose connection is refused, with the reason and the time at which
     /// it was last reported.
-    pub(super) refused: BTreeMap<Incarnation, (String, Timestamp)>,
+    pub(super) refused_peers: BTreeMap<Incarnation, (String, Timestamp)>,
     /// The versions of the programs of the connected members.
     pub(super) versions: imbl::OrdMap<Incarnation, String>,
     pub(super) foreign_members: ForeignMembers,
@@ -59,7 +59,7 @@ pub(super) struct StatusInfo {
 impl StatusInfo {
     /// Returns why the connection with the member is refused, if this was reported lately.
     pub(super) fn refusal_reason(&self, member: Incarnation, now: Timestamp) -> Option<String> {
-        let (why, at) = self.refused.get(&member)?;
+        let (why, at) = self.refused_peers.get(&member)?;
         (now.ms_since(*at) <= REFUSAL_TTL_MS).then(|| why.clone())
     }
 }
@@ -111,7 +111,7 @@ impl Agent {
             shares_candidate,
             host_keys: self.ctx.state.shared_host_keys(),
             web_logins: self.ctx.state.web_logins.clone(),
-            unlogged_releases: self.ctx.parameters.validators.unlogged_releases.clone(),
+            released_validators: self.ctx.parameters.validators.released_validators.clone(),
             startup: None,
             web_origin: None,
             is_open: self.ctx.is_serving,
@@ -189,15 +189,15 @@ impl Core {
 
     /// Sets the names of the files in the data directory with data that did not fit the YANG
     /// modules.
-    pub(super) fn set_aside(&mut self, files: Vec<String>) {
-        self.info.set_aside = files;
+    pub(super) fn record_set_aside(&mut self, files: Vec<String>) {
+        self.info.set_aside_files = files;
         self.view_is_stale = true;
     }
 
     /// Returns the seconds until the pending confirmed commit is rolled back.
     fn confirm_within_s(&self) -> Option<u64> {
         let pending = self.state.confirmed.as_ref()?;
-        let (_, mut age_ms) = self.confirmed_age(self.now)?;
+        let (_, mut age_ms) = self.confirmed_commit_age(self.now)?;
 
         // A member that has started in the meantime has only the wall clock.
         let boot = (self.parameters.incarnation, self.parameters.boot.counter);

@@ -16,12 +16,12 @@ use quorate_model::request::error::RequestError;
 /// The reason why the cluster does not switch now.
 #[derive(Debug, Clone, Copy)]
 enum SwitchObstacle {
-    OtherFiles(Incarnation),
-    Loss(Incarnation),
+    DifferentModules(Incarnation),
+    DataLoss(Incarnation),
     NoSpace(Incarnation),
     NoMemory(Incarnation),
     /// A confirmed commit is pending, leadership moves, or a member waits for a command or for its first dry run.
-    NotNow,
+    Temporary,
 }
 
 impl Agent {
@@ -53,39 +53,39 @@ impl Agent {
     }
 
     fn switch_obstacle(&self, head: &State) -> Option<SwitchObstacle> {
-        let forced = self.ctx.switchover.plan.forced;
+        let forced = self.ctx.switchover.plan.forced_on_loss;
         let needs_all = forced.is_none() && self.ctx.rules.hold(Rule::AllOffer);
         if let Some(member) = self.ctx.switchover.member_with_other_offer(head, |member| {
             needs_all || self.ctx.peers.reaches(&self.ctx.core, member)
         }) {
-            return Some(SwitchObstacle::OtherFiles(member.incarnation));
+            return Some(SwitchObstacle::DifferentModules(member.incarnation));
         }
 
-        for (member, prospect) in prospects(&self.ctx) {
-            if prospect.lacks_memory() {
+        for (member, forecast) in forecasts(&self.ctx) {
+            if forecast.lacks_memory() {
                 return Some(SwitchObstacle::NoMemory(member));
             }
-            let minds_loss = match forced {
+            let refuses_loss = match forced {
                 None => self.ctx.rules.hold(Rule::LossBlocksSwitch),
                 // The operator may have repaired the data just before the command.
-                Some(OnLoss::Refuse) => is_for_current_attempt(&self.ctx, prospect),
+                Some(OnLoss::Refuse) => is_for_current_attempt(&self.ctx, forecast),
                 Some(OnLoss::Accept) => false,
             };
-            if minds_loss && prospect.loss.is_some() {
-                return Some(SwitchObstacle::Loss(member));
+            if refuses_loss && forecast.loss.is_some() {
+                return Some(SwitchObstacle::DataLoss(member));
             }
-            if prospect.lacks_space {
+            if forecast.lacks_space {
                 return Some(SwitchObstacle::NoSpace(member));
             }
-            if forced.is_none() && (prospect.is_manual || !prospect.is_known) {
-                return Some(SwitchObstacle::NotNow);
+            if forced.is_none() && (forecast.is_manual || !forecast.is_known) {
+                return Some(SwitchObstacle::Temporary);
             }
         }
 
         let must_wait = head.confirmed.is_some()
             || self.ctx.node.transferring_to().is_some()
             || self.member.is_stopping();
-        must_wait.then_some(SwitchObstacle::NotNow)
+        must_wait.then_some(SwitchObstacle::Temporary)
     }
 
     fn switch_inputs(&self, head: &State) -> SwitchInputs {
@@ -93,11 +93,11 @@ impl Agent {
         let is_idle = self.leader.is_idle_except(self.ctx.switchover.command)
             && self.ctx.applied == last
             && self.ctx.peers.applied_by_all(&self.ctx.core) >= last;
-        let is_tried = prospects(&self.ctx).all(|(member, prospect)| {
+        let has_dry_runs = forecasts(&self.ctx).all(|(member, forecast)| {
             // Writers must not wait for a member that does not catch up.
             let is_behind =
-                member != self.ctx.switchover.own && self.ctx.peers.applied_by(member) < last;
-            is_behind || is_for_current_attempt(&self.ctx, prospect)
+                member != self.ctx.switchover.own_id && self.ctx.peers.applied_by(member) < last;
+            is_behind || is_for_current_attempt(&self.ctx, forecast)
         });
         let drains = self.ctx.rules.hold(Rule::SwitchDrains);
         let recent = LogIndex(self.ctx.applied.0.saturating_sub(SWITCH_LAG_ENTRIES));
@@ -109,8 +109,8 @@ impl Agent {
                 || head.candidate.is_some(),
             has_laggard: !self.ctx.peers.have_applied(recent)
                 || self.ctx.pair.awaits_arming(&self.ctx.core, &self.ctx.peers),
-            is_quiet: is_idle || !drains,
-            has_dry_runs: is_tried || !drains || !self.ctx.rules.hold(Rule::LastDataAreTried),
+            is_drained: is_idle || !drains,
+            has_dry_runs: has_dry_runs || !drains || !self.ctx.rules.hold(Rule::LastDataAreTried),
             is_caught_up: !drains
                 || self.ctx.peers.have_applied(last)
                     && !self.ctx.peers.virtual_ip.may_hold()
@@ -154,7 +154,7 @@ impl AgentContext {
         if let Some(member) =
             self.switchover.member_with_other_offer(head, |member| self.peers.reaches(self, member))
         {
-            let error = switch_error(self, SwitchObstacle::OtherFiles(member.incarnation));
+            let error = switch_error(self, SwitchObstacle::DifferentModules(member.incarnation));
             return Some(Err(error));
         }
         if self.switchover.offer.is_none() {
@@ -166,7 +166,7 @@ impl AgentContext {
         }
 
         self.switchover.command = Some(txid);
-        self.switchover.plan.forced = Some(on_loss);
+        self.switchover.plan.forced_on_loss = Some(on_loss);
         None
     }
 
@@ -182,8 +182,8 @@ impl AgentContext {
 }
 
 /// Returns the prospects of this member and of the connected ones.
-fn prospects(ctx: &AgentContext) -> impl Iterator<Item = (Incarnation, &SwitchForecast)> {
-    let members = std::iter::once(&ctx.switchover.own).chain(ctx.peers.connected());
+fn forecasts(ctx: &AgentContext) -> impl Iterator<Item = (Incarnation, &SwitchForecast)> {
+    let members = std::iter::once(&ctx.switchover.own_id).chain(ctx.peers.connected());
     members
         .filter_map(|member| Some((*member, ctx.switchover.offer_of(*member)?.prospect.as_ref()?)))
 }
@@ -193,24 +193,24 @@ fn dry_run_order(ctx: &AgentContext) -> DryRunRequest {
     DryRunRequest {
         last: ctx.node.last_index(),
         attempt: plan.attempt_started,
-        on_loss: plan.forced.unwrap_or_default(),
+        on_loss: plan.forced_on_loss.unwrap_or_default(),
     }
 }
 
 /// Returns whether a prospect is about the data of the present attempt.
-fn is_for_current_attempt(ctx: &AgentContext, prospect: &SwitchForecast) -> bool {
-    ctx.switchover.plan.holds_requests() && prospect.order == Some(dry_run_order(ctx))
+fn is_for_current_attempt(ctx: &AgentContext, forecast: &SwitchForecast) -> bool {
+    ctx.switchover.plan.holds_requests() && forecast.order == Some(dry_run_order(ctx))
 }
 
 fn switch_error(ctx: &AgentContext, obstacle: SwitchObstacle) -> RequestError {
     let head = ctx.head.state().unwrap_or(&ctx.state);
     let message = match obstacle {
-        SwitchObstacle::OtherFiles(member) => format!(
+        SwitchObstacle::DifferentModules(member) => format!(
             "{} and {} have different YANG modules in their files: install the same ones on both",
             head.name_of(member),
             ctx.own_name()
         ),
-        SwitchObstacle::Loss(member) => format!(
+        SwitchObstacle::DataLoss(member) => format!(
             "the switch to the YANG modules of {} would lose configuration: `quorate cluster status` \
              names it, and `quorate cluster switch-models --accept-loss` switches nevertheless",
             head.name_of(member)
@@ -223,7 +223,7 @@ fn switch_error(ctx: &AgentContext, obstacle: SwitchObstacle) -> RequestError {
             "{} has too little memory for the switch to the new YANG modules",
             head.name_of(member)
         ),
-        SwitchObstacle::NotNow => match pending_commit(head) {
+        SwitchObstacle::Temporary => match pending_commit(head) {
             Some(pending) => return errors::in_use(errors::pending_commit_message(&pending, None)),
             None => "leadership is moving to another member: try again".to_owned(),
         },
@@ -244,7 +244,7 @@ fn order_dry_runs(ctx: &mut AgentContext) {
     ctx.switchover.sent_order = Some((order, ctx.now.monotonic.plus_ms(LINKS_REPORT_MS)));
 
     ctx.switchover.record_dry_run_order(order);
-    let others = prospects(ctx).filter(|(member, _)| *member != ctx.switchover.own);
+    let others = forecasts(ctx).filter(|(member, _)| *member != ctx.switchover.own_id);
     let messages: Vec<_> =
         others.map(|(to, _)| ToPeer { to, message: PeerMessage::DryRun(order) }).collect();
     ctx.effects.sends.extend(messages);

@@ -76,7 +76,7 @@ impl DryRunSchedule {
     }
 
     /// Returns the prospect of a member with this free space.
-    pub(super) fn prospect(&self, free_space: FreeSpace) -> SwitchForecast {
+    pub(super) fn forecast(&self, free_space: FreeSpace) -> SwitchForecast {
         let Some((run, result)) = &self.last else { return SwitchForecast::default() };
         SwitchForecast {
             is_known: true,
@@ -124,7 +124,7 @@ mod tests {
 
         schedule.record_result(now, DryRunResult::default());
         assert!(!schedule.start_if_due(now, at(3)));
-        assert_eq!(schedule.prospect(FreeSpace::ENOUGH).order, Some(order));
-        assert!(schedule.prospect(FreeSpace::NONE).lacks_space);
+        assert_eq!(schedule.forecast(FreeSpace::ENOUGH).order, Some(order));
+        assert!(schedule.forecast(FreeSpace::NONE).lacks_space);
     }
 }

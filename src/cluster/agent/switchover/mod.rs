@@ -31,12 +31,12 @@ use std::collections::BTreeMap;
 
 /// The state of one member during a switch of models.
 pub(super) struct Switchover {
-    own: Incarnation,
+    own_id: Incarnation,
     /// The served models, with the rank that they had at the start.
-    served: ServedModels,
+    served_models: ServedModels,
     offer: Option<ModelOffer>,
     /// Models that this program cannot compile. Another start with them would not help.
-    unusable: Option<Digest>,
+    unusable_models: Option<Digest>,
     peer_offers: OfferExchange,
     dry_runs: DryRunSchedule,
     plan: SwitchPlan,
@@ -55,18 +55,22 @@ pub(super) struct Switchover {
 }
 
 impl Switchover {
-    pub(super) fn new(own: Incarnation, schema_id: Digest, parameters: &ModelParameters) -> Self {
+    pub(super) fn new(
+        own_id: Incarnation,
+        schema_id: Digest,
+        parameters: &ModelParameters,
+    ) -> Self {
         let own_record =
             parameters.switch_record.filter(|record| record.models.schema_id == schema_id);
         Self {
-            own,
-            served: own_record
+            own_id,
+            served_models: own_record
                 .map_or(ServedModels::at(schema_id, LogIndex(0)), |record| record.models),
             offer: parameters
                 .offer
                 .clone()
                 .map(|offer| ModelOffer { prospect: Some(SwitchForecast::default()), ..offer }),
-            unusable: parameters.unusable,
+            unusable_models: parameters.unusable_models,
             peer_offers: OfferExchange::default(),
             dry_runs: DryRunSchedule::default(),
             plan: SwitchPlan::default(),
@@ -81,8 +85,9 @@ impl Switchover {
 
     /// Returns the served models with their present rank.
     pub(super) fn served(&self, state: &State, applied: LogIndex) -> ServedModels {
-        let index = if state.schema_id == self.served.schema_id { applied } else { LogIndex(0) };
-        self.served.or_later(ServedModels::at(self.served.schema_id, index))
+        let index =
+            if state.schema_id == self.served_models.schema_id { applied } else { LogIndex(0) };
+        self.served_models.or_later(ServedModels::at(self.served_models.schema_id, index))
     }
 
     /// Records the offer of a member. Returns whether it is new.
@@ -96,7 +101,7 @@ impl Switchover {
     }
 
     fn offer_of(&self, member: Incarnation) -> Option<&ModelOffer> {
-        if member == self.own { self.offer.as_ref() } else { self.peer_offers.get(member) }
+        if member == self.own_id { self.offer.as_ref() } else { self.peer_offers.get(member) }
     }
 
     /// Returns the offers that are known here.
@@ -105,17 +110,16 @@ impl Switchover {
         members.filter_map(|member| Some((member, self.offer_of(member)?.clone()))).collect()
     }
 
-    /// Returns the first member that `counts` selects and that offers other models than this one.
+    /// Returns the first member that `is_included` selects and that offers other models than this one.
     fn member_with_other_offer<'a>(
         &self,
         state: &'a State,
-        counts: impl Fn(Incarnation) -> bool,
+        is_included: impl Fn(Incarnation) -> bool,
     ) -> Option<&'a Member> {
         let id = |member| self.offer_of(member).map(|offer| offer.schema_id);
-        state
-            .members
-            .iter()
-            .find(|member| counts(member.incarnation) && id(member.incarnation) != id(self.own))
+        state.members.iter().find(|member| {
+            is_included(member.incarnation) && id(member.incarnation) != id(self.own_id)
+        })
     }
 
     /// Records the request of a leader for a dry run.
@@ -173,10 +177,10 @@ impl Switchover {
         }
 
         let objects = |member: &Member| {
-            let prospect =
+            let forecast =
                 self.offer_of(member.incarnation).and_then(|offer| offer.prospect.as_ref());
-            prospect.is_some_and(|prospect| {
-                prospect.is_manual || prospect.is_known && !prospect.is_clear()
+            forecast.is_some_and(|forecast| {
+                forecast.is_manual || forecast.is_known && !forecast.is_clear()
             })
         };
         let is_likely = self.member_with_other_offer(state, |_| true).is_none()
@@ -189,7 +193,7 @@ impl Switchover {
 
     /// Returns whether this member should stand for election without waiting for a timeout.
     pub(super) fn should_campaign_now(&mut self, state: &State, has_leader: bool) -> bool {
-        self.should_lead_again &= !has_leader && state.schema_id != self.served.schema_id;
+        self.should_lead_again &= !has_leader && state.schema_id != self.served_models.schema_id;
         self.should_lead_again
     }
 
@@ -232,21 +236,21 @@ impl Agent {
     /// Answers the clients, and ends this agent for a start with other models.
     fn switch_models(
         &mut self,
-        SwitchOrder { models, last, vacated }: SwitchOrder,
+        SwitchOrder { models, last, vacated: vacated_term }: SwitchOrder,
         was_leader: bool,
     ) {
         let is_applied = self.ctx.applied >= last.index || !self.ctx.rules.hold(Rule::SwitchDrains);
         if is_applied && self.ctx.node.term() == last.term {
-            self.session.finish_pending_requests(&mut self.ctx, &errors::switching());
+            self.session.finish_pending_requests(&mut self.ctx, &errors::switching_models());
         }
         let on_loss = self.ctx.switchover.dry_runs.on_loss_at(last.index);
-        self.serve_other_models(ModelSwitchRecord { models, vacated, was_leader, on_loss });
+        self.serve_other_models(ModelSwitchRecord { models, vacated_term, was_leader, on_loss });
     }
 
     /// Ends this agent for a start with the recorded models, if they are newer (PROTOCOL K4).
     pub(super) fn serve_other_models(&mut self, record: ModelSwitchRecord) {
         self.ctx.switchover.received_order = None;
-        let is_usable = self.ctx.switchover.unusable != Some(record.models.schema_id);
+        let is_usable = self.ctx.switchover.unusable_models != Some(record.models.schema_id);
         if is_usable
             && self.ctx.effects.fatal.is_none()
             && self.ctx.switchover.served(&self.ctx.state, self.ctx.applied).yield_to(record.models)
@@ -266,9 +270,9 @@ fn send_offer(ctx: &mut AgentContext) {
     };
 
     let is_manual = ctx.core.parameters.models.is_manual;
-    let prospect = Some(SwitchForecast { is_manual, ..dry_runs.prospect(ctx.core.free_space) });
-    if offer.prospect != prospect {
-        offer.prospect = prospect;
+    let forecast = Some(SwitchForecast { is_manual, ..dry_runs.forecast(ctx.core.free_space) });
+    if offer.prospect != forecast {
+        offer.prospect = forecast;
         others.resend_to_all();
         ctx.core.view_is_stale = true;
     }

@@ -18,7 +18,7 @@ pub(super) struct SwitchPlan {
     /// The beginning of the last attempt.
     pub(super) attempt_started: Timestamp,
     /// Exists if an operator wants the switch, even without the members that are away.
-    pub(super) forced: Option<OnLoss>,
+    pub(super) forced_on_loss: Option<OnLoss>,
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -30,7 +30,7 @@ enum Stage {
     /// Since this time, no request is open, and the members try the conversion.
     DryRunning(Timestamp),
     /// Since this time, the switch is decided. The members catch up, and the virtual addresses are removed.
-    Leaving(Timestamp),
+    Restarting(Timestamp),
 }
 
 /// The inputs on which a switch depends.
@@ -43,7 +43,7 @@ pub(super) struct SwitchInputs {
     /// True if a connected member is far behind, so that writes would pause while it catches up.
     pub(super) has_laggard: bool,
     /// True if no request is open, and every reader sees the last entry.
-    pub(super) is_quiet: bool,
+    pub(super) is_drained: bool,
     /// True if the members have tried the conversion on the present data, in this attempt.
     pub(super) has_dry_runs: bool,
     /// True if all connected members have applied the last entry, and this one has no virtual address.
@@ -59,7 +59,7 @@ impl SwitchPlan {
         }
         let waited_ms = now.ms_since(*self.agreed_at.get_or_insert(now));
         let may_begin =
-            (!inputs.is_in_use || self.forced.is_some() || waited_ms >= SWITCH_TIMEOUT_MS)
+            (!inputs.is_in_use || self.forced_on_loss.is_some() || waited_ms >= SWITCH_TIMEOUT_MS)
                 && (!inputs.has_laggard || waited_ms >= SWITCH_CATCH_UP_MS);
         if self.stage == Stage::Serving && may_begin && now >= self.next_attempt {
             self.stage = Stage::Draining(now);
@@ -69,22 +69,24 @@ impl SwitchPlan {
         // Six doublings reach the longest timeout of a converter.
         let try_ms = SWITCH_TIMEOUT_MS << self.attempts.min(6);
         self.stage = match self.stage {
-            Stage::Draining(_) | Stage::DryRunning(_) if inputs.is_quiet && inputs.has_dry_runs => {
-                Stage::Leaving(now)
+            Stage::Draining(_) | Stage::DryRunning(_)
+                if inputs.is_drained && inputs.has_dry_runs =>
+            {
+                Stage::Restarting(now)
             }
-            Stage::Draining(_) if inputs.is_quiet => Stage::DryRunning(now),
+            Stage::Draining(_) if inputs.is_drained => Stage::DryRunning(now),
             Stage::Draining(since) if now.ms_since(since) >= drain_ms => self.postpone(now),
             Stage::DryRunning(since) if now.ms_since(since) >= try_ms => self.postpone(now),
             // The leader itself has proposed something.
-            Stage::Leaving(since) if !inputs.is_quiet || !inputs.has_dry_runs => {
+            Stage::Restarting(since) if !inputs.is_drained || !inputs.has_dry_runs => {
                 Stage::Draining(since)
             }
             stage @ (Stage::Serving
             | Stage::Draining(_)
             | Stage::DryRunning(_)
-            | Stage::Leaving(_)) => stage,
+            | Stage::Restarting(_)) => stage,
         };
-        matches!(self.stage, Stage::Leaving(since) if inputs.is_caught_up || now.ms_since(since) >= SWITCH_STEP_MS)
+        matches!(self.stage, Stage::Restarting(since) if inputs.is_caught_up || now.ms_since(since) >= SWITCH_STEP_MS)
     }
 
     /// Ends an attempt that takes too long. The next one gets more time.
@@ -103,7 +105,7 @@ impl SwitchPlan {
     }
 
     pub(super) fn is_decided(&self) -> bool {
-        matches!(self.stage, Stage::Leaving(_))
+        matches!(self.stage, Stage::Restarting(_))
     }
 }
 
@@ -115,11 +117,11 @@ mod tests {
         is_possible: true,
         is_in_use: false,
         has_laggard: false,
-        is_quiet: true,
+        is_drained: true,
         has_dry_runs: true,
         is_caught_up: true,
     };
-    const BUSY: SwitchInputs = SwitchInputs { is_quiet: false, ..READY };
+    const BUSY: SwitchInputs = SwitchInputs { is_drained: false, ..READY };
 
     /// Each step has a time and its inputs, and says whether requests wait and whether the switch is due.
     #[track_caller]

@@ -77,10 +77,10 @@ fn agent(
     participants: Vec<LocalParticipant>,
     log: RecoveredLog,
 ) -> Agent {
-    let mut start = AgentStart::for_test(schema, id, voters);
+    let mut start = AgentInit::for_test(schema, id, voters);
     start.parameters.boot = Boot { counter: boot, nonce: id };
     start.parameters.participants = participants;
-    Agent::new(AgentStart { log, ..start }).unwrap()
+    Agent::new(AgentInit { log, ..start }).unwrap()
 }
 
 impl Node {

@@ -10,7 +10,7 @@ mod sessions;
 mod start;
 mod steps;
 
-use super::input::AgentStart;
+use super::input::AgentInit;
 use super::{Agent, Parameters};
 use crate::agent::effects::{Effects, StartedEvaluation};
 use crate::agent::evaluation::queue::EvaluationId;
@@ -71,10 +71,10 @@ fn new_agent(
     log: RecoveredLog,
     participants: Vec<LocalParticipant>,
 ) -> Agent {
-    let mut start = AgentStart::for_test(schema, 1, &[1]);
+    let mut start = AgentInit::for_test(schema, 1, &[1]);
     start.parameters.boot = Boot { counter: boot, nonce: boot };
     start.parameters.participants = participants;
-    Agent::new(AgentStart { log, ..start }).unwrap()
+    Agent::new(AgentInit { log, ..start }).unwrap()
 }
 
 impl World {

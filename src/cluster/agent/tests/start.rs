@@ -150,7 +150,7 @@ fn started_with(initial: &Request, log: RecoveredLog) -> World {
     world.ready = false;
     world.view = None;
     world.agent = new_agent(&world.schema, world.boot, world.log.clone(), Vec::new());
-    world.agent.ctx.parameters.initial = Some(edit.clone());
+    world.agent.ctx.parameters.initial_config = Some(edit.clone());
     world.agent.start(world.now());
     world.settle();
     world
@@ -185,7 +185,7 @@ fn listening(log: RecoveredLog, boot: u64) -> World {
     (world.boot, world.log, world.ready, world.view) = (boot, log, false, None);
     world.agent = new_agent(&world.schema, boot, world.log.clone(), Vec::new());
     world.agent.ctx.parameters.has_peer_listener = true;
-    world.agent.ctx.parameters.initial = Some(edit);
+    world.agent.ctx.parameters.initial_config = Some(edit);
     world.agent.start(world.now());
     world.settle();
     world

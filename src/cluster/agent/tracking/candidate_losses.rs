@@ -50,12 +50,12 @@ impl Core {
         }
 
         // A client that knows of the loss may send its edits again through any member.
-        let own = self.parameters.incarnation;
+        let own_id = self.parameters.incarnation;
         let is_followed = match self.candidate_losses.own_edits {
             LostEdits::None => false,
             LostEdits::Noticed(_) => true,
             LostEdits::Unnoticed(_) => {
-                body.request().is_some_and(|request| request.txid.incarnation == own)
+                body.request().is_some_and(|request| request.txid.incarnation == own_id)
             }
         };
         if is_followed && self.shares_candidate() {
@@ -65,9 +65,9 @@ impl Core {
 
     /// Records that the open sessions of this member among the editors have lost their edits.
     pub(in crate::agent) fn record_lost_edits(&mut self, editors: &Editors, cause: LossCause) {
-        let (own, boot) = (self.parameters.incarnation, self.parameters.boot.counter);
+        let (own_id, boot) = (self.parameters.incarnation, self.parameters.boot.counter);
         for session in editors.sessions() {
-            if session.is_of(own, boot) && self.origin.is_open(session.id) {
+            if session.is_of(own_id, boot) && self.origin.is_open(session.id) {
                 self.candidate_losses.by_session.insert(session, LostEdits::Unnoticed(cause));
             }
         }
@@ -80,10 +80,10 @@ impl Core {
             return;
         }
 
-        let (own, boot) = (self.parameters.incarnation, self.parameters.boot.counter);
+        let (own_id, boot) = (self.parameters.incarnation, self.parameters.boot.counter);
         if let Some(lock) = before.lock(LockTarget::Candidate)
             && self.state.lock(LockTarget::Candidate) != Some(lock)
-            && lock.session.is_of(own, boot)
+            && lock.session.is_of(own_id, boot)
             && self.origin.is_open(lock.session.id)
         {
             self.candidate_losses.ended_locks.insert(lock.session);

@@ -33,7 +33,7 @@ pub(in crate::agent) struct MonitoredCandidate<'a> {
 
 impl OldBaseMonitor {
     /// Returns whether the candidate retains too much data that running in `state` no longer has.
-    pub(in crate::agent) fn is_exceeded(
+    pub(in crate::agent) fn measure_exceeds_limit(
         &mut self,
         ctx: &AgentContext,
         state: &State,
@@ -66,7 +66,7 @@ impl OldBaseMonitor {
 }
 
 /// Returns the memory that the edits of a candidate may take, if its base has a pending confirmed commit.
-pub(in crate::agent) fn limit_on_unconfirmed_base(
+pub(in crate::agent) fn rollback_bytes_limit(
     ctx: &AgentContext,
     state: &State,
     candidate: &Candidate,

@@ -17,14 +17,14 @@ const DECODED_PER_BYTE: usize = 3;
 /// Detects when running leaves too little memory for its copies. A measurement walks through
 /// running, so it is repeated only after many changes.
 #[derive(Debug, Clone, Copy, Default)]
-pub(in crate::agent) struct Headroom {
+pub(in crate::agent) struct MemoryHeadroom {
     /// The bytes that may change before the next measurement.
     slack_bytes: u64,
     /// See `ClusterState::exceeded_safe_memory`.
-    pub(in crate::agent) exceeded: Option<usize>,
+    pub(in crate::agent) exceeded_limit: Option<usize>,
 }
 
-impl Headroom {
+impl MemoryHeadroom {
     /// Records the change that has led to this state.
     pub(in crate::agent) fn record_change(&mut self, state: &State) {
         let bytes = state.kept_revisions.newest().map_or(u64::MAX, |change| change.weight());
@@ -39,7 +39,7 @@ impl Headroom {
         };
         if self.slack_bytes == 0 {
             let bytes = state.running.bytes_not_shared_with(&Running::default(), safe);
-            self.exceeded = (bytes > safe).then_some(safe);
+            self.exceeded_limit = (bytes > safe).then_some(safe);
             self.slack_bytes = u64::try_from(safe / 16).unwrap_or(u64::MAX);
         }
     }

@@ -20,11 +20,11 @@ use std::sync::Arc;
 /// The validators of this node. Its data directory remembers them, and the log has a copy.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct OwnValidators {
-    pub known: KnownValidators,
+    pub registered: KnownValidators,
     /// The releases of a single node below the feature level `KNOWN_VALIDATORS`.
-    pub unlogged_releases: BTreeSet<String>,
+    pub released_validators: BTreeSet<String>,
     /// The names whose absence stops no change, on whichever member they were known.
-    pub retired: BTreeSet<String>,
+    pub retired_validators: BTreeSet<String>,
 }
 
 /// The instance of a known validator on one member.
@@ -35,41 +35,48 @@ pub(in crate::agent) struct ValidatorInstance<'a> {
 }
 
 impl OwnValidators {
-    /// Returns the validators of a member. `own` is this node.
-    fn known_on<'a>(
+    /// Returns the validators of a member. `own_id` is this node.
+    fn registered_on<'a>(
         &'a self,
         state: &'a State,
-        own: Incarnation,
+        own_id: Incarnation,
         member: Incarnation,
     ) -> impl Iterator<Item = (&'a String, &'a ValidatorOptions)> {
-        let known =
-            if member == own { &self.known } else { &state.validators.on_member(member).known };
-        known.iter().filter(|(name, _)| !self.retired.contains(*name))
+        let registered = if member == own_id {
+            &self.registered
+        } else {
+            &state.validators.on_member(member).known
+        };
+        registered.iter().filter(|(name, _)| !self.retired_validators.contains(*name))
     }
 
-    /// Returns the released applications of a member. `own` is this node.
+    /// Returns the released applications of a member. `own_id` is this node.
     fn released_on<'a>(
         &'a self,
         state: &'a State,
-        own: Incarnation,
+        own_id: Incarnation,
         member: Incarnation,
     ) -> impl Iterator<Item = &'a String> {
-        let unlogged = self.unlogged_releases.iter().filter(move |_| member == own);
+        let unlogged = self.released_validators.iter().filter(move |_| member == own_id);
         state.validators.on_member(member).released.keys().chain(unlogged)
     }
 
     /// Returns the known and the released applications of all members, for operators.
-    pub(in crate::agent) fn states(&self, state: &State, own: Incarnation) -> Vec<ValidatorState> {
+    pub(in crate::agent) fn states(
+        &self,
+        state: &State,
+        own_id: Incarnation,
+    ) -> Vec<ValidatorState> {
         let mut states = Vec::new();
         for Member { incarnation, name: member, participants, .. } in &state.members {
-            let known = self.known_on(state, own, *incarnation).map(|(name, _)| name);
-            let known = BTreeSet::from_iter(known);
-            let released = BTreeSet::from_iter(self.released_on(state, own, *incarnation));
+            let registered = self.registered_on(state, own_id, *incarnation).map(|(name, _)| name);
+            let registered = BTreeSet::from_iter(registered);
+            let released = BTreeSet::from_iter(self.released_on(state, own_id, *incarnation));
 
-            states.extend(known.union(&released).map(|name| ValidatorState {
+            states.extend(registered.union(&released).map(|name| ValidatorState {
                 member: member.to_string(),
                 name: (*name).clone(),
-                is_known: known.contains(name),
+                is_known: registered.contains(name),
                 is_required: participants.iter().any(|participant| {
                     participant.kind == ParticipantKind::Requirement && participant.name == **name
                 }),
@@ -92,10 +99,10 @@ impl AgentContext {
         name: String,
         options: Option<ValidatorOptions>,
     ) {
-        let known = &mut Arc::make_mut(&mut self.parameters.validators).known;
+        let registered = &mut Arc::make_mut(&mut self.parameters.validators).registered;
         match options {
-            Some(options) => known.insert(name, options),
-            None => known.remove(&name),
+            Some(options) => registered.insert(name, options),
+            None => registered.remove(&name),
         };
     }
 
@@ -104,11 +111,12 @@ impl AgentContext {
         &'a self,
         state: &'a State,
     ) -> impl Iterator<Item = ValidatorInstance<'a>> {
-        let own = self.parameters.incarnation;
+        let own_id = self.parameters.incarnation;
         let members = state.members.iter().filter(|_| self.tracks_validators(state));
         members.flat_map(move |member| {
-            let known = self.parameters.validators.known_on(state, own, member.incarnation);
-            known.map(move |(name, options)| ValidatorInstance { member, name, options })
+            let registered =
+                self.parameters.validators.registered_on(state, own_id, member.incarnation);
+            registered.map(move |(name, options)| ValidatorInstance { member, name, options })
         })
     }
 
@@ -118,18 +126,19 @@ impl AgentContext {
         member: Incarnation,
         name: &str,
     ) -> bool {
-        let own = self.parameters.incarnation;
-        self.parameters.validators.released_on(state, own, member).any(|other| other == name)
+        let own_id = self.parameters.incarnation;
+        self.parameters.validators.released_on(state, own_id, member).any(|other| other == name)
     }
 
     /// Returns whether a participant that has failed would also stop the next change, and can be released.
-    pub(in crate::agent) fn needs_release(&self, state: &State, name: &str) -> bool {
+    pub(in crate::agent) fn blocks_until_released(&self, state: &State, name: &str) -> bool {
         let mut participants = state.members.iter().flat_map(|member| member.participants.iter());
-        let is_needed = participants.any(|participant| {
+        let is_mandatory = participants.any(|participant| {
             participant.name == name && participant.kind != ParticipantKind::Application
         });
         self.tracks_validators(state)
-            && (is_needed || self.validator_instances(state).any(|instance| instance.name == name))
+            && (is_mandatory
+                || self.validator_instances(state).any(|instance| instance.name == name))
     }
 
     pub(in crate::agent) fn is_released_here(&self, name: &str) -> bool {
@@ -161,7 +170,7 @@ impl AgentContext {
     }
 
     /// Releases an application of a single node whose log cannot hold that yet.
-    pub(in crate::agent) fn release_unlogged(
+    pub(in crate::agent) fn release_locally(
         &mut self,
         name: String,
         may_release_required: bool,
@@ -171,25 +180,25 @@ impl AgentContext {
         }
         self.check_release(&self.state, &name, may_release_required)?;
 
-        Arc::make_mut(&mut self.parameters.validators).unlogged_releases.insert(name);
-        self.role_events.push(RoleEvent::ReleasedUnlogged);
+        Arc::make_mut(&mut self.parameters.validators).released_validators.insert(name);
+        self.role_events.push(RoleEvent::ReleasedLocally);
         Ok(())
     }
 
     /// Returns whether the log has the options of an application of this node, as far as it can.
-    pub(in crate::agent) fn is_logged_validator(&self, name: &str) -> bool {
+    pub(in crate::agent) fn is_log_up_to_date(&self, name: &str) -> bool {
         let logged = &self.state.validators.on_member(self.parameters.incarnation).known;
-        let options = self.parameters.validators.known.get(name);
+        let options = self.parameters.validators.registered.get(name);
         self.state.level < KNOWN_VALIDATORS || options.is_none() || options == logged.get(name)
     }
 
     /// Tells the leader that a validator of this node is back, or has missed a deadline.
-    pub(in crate::agent) fn report_validator(&mut self, name: &str, is_back: bool) {
-        if !self.parameters.validators.known.contains_key(name) {
+    pub(in crate::agent) fn report_validator(&mut self, name: &str, is_responsive: bool) {
+        if !self.parameters.validators.registered.contains_key(name) {
             return;
         }
 
-        let status = ValidatorStatus { name: name.to_owned(), is_back };
+        let status = ValidatorStatus { name: name.to_owned(), is_back: is_responsive };
         match self.node.leader() {
             Some(leader) if leader == self.parameters.incarnation => {
                 self.own_validator_statuses.push(status)

@@ -138,7 +138,7 @@ pub(in crate::replication) fn follow_rollback(
     }
 
     // Without the lock, nothing shows that a candidate without changes is still in use.
-    let is_abandoned = shared.candidate.is_idle()
+    let is_abandoned = shared.candidate.equals_base()
         && shared.rollback.author().is_none()
         && state.lock(LockTarget::Candidate).is_none();
     let has_edits = !shared.candidate.footprint().is_empty() && !is_abandoned;

@@ -6,7 +6,7 @@ use super::effects::Host;
 use super::flushes::SimFlushes;
 use super::node::{Boundary, Death, Life, Node, NodeInput};
 use crate::agent::effects::{EffectRunner, Lease};
-use crate::agent::input::AgentStart;
+use crate::agent::input::AgentInit;
 use crate::agent::input::SnapshotContent;
 use crate::agent::{Agent, Parameters};
 use crate::level;
@@ -140,7 +140,7 @@ impl World {
         parameters: Parameters,
         DiskContent { log, state, room }: DiskContent,
     ) -> Result<Agent, Violation> {
-        let start = AgentStart {
+        let start = AgentInit {
             schema: Arc::clone(self.schema_of(n)),
             conversion: self.conversion(n, &state, &log),
             parameters,
@@ -252,13 +252,13 @@ impl World {
             host_keys: Arc::default(),
             preference: u8::from(self.device.preferred == Some(n)),
             session_lease_ms: crate::limits::SESSION_LEASE_S * 1000,
-            initial: None,
+            initial_config: None,
             startup: None,
             awaits_configuration: false,
             provisional: self.nodes[n].provisional.clone(),
             last_logged_line: self.oracle.events.fed_line(self.nodes[n].incarnation),
             participants: participants.iter().map(Scripted::registration).collect(),
-            required: self.required(n),
+            required_applications: self.required(n),
             validators: self.remembered_validators(n),
             inline_steps_max: self.profile.steps_at_once,
         }
@@ -337,7 +337,7 @@ impl World {
             }
         }
         self.nodes[n].life.as_ref().map_or(Ok(()), Life::check_prepared)?;
-        Ok(Some(if course.wrote() { Follows::More } else { Follows::Nothing }))
+        Ok(Some(if course.has_written() { Follows::More } else { Follows::Nothing }))
     }
 
     /// Continues the work of a thread that has waited.

@@ -150,7 +150,7 @@ pub(in crate::sim) struct Node {
 impl Node {
     /// Returns whether this node is a leader that can evaluate changes.
     pub(in crate::sim) fn decides(&self) -> bool {
-        self.life.as_ref().is_some_and(|life| life.agent.inspect().has_head)
+        self.life.as_ref().is_some_and(|life| life.agent.inspect().is_active_leader)
     }
 }
 
@@ -228,7 +228,8 @@ impl Life {
             NodeInput::Forwarded(entry) => agent.propose_forwarded(entry),
             NodeInput::PrepareToEnd => agent.handle_input(now, Input::PrepareShutdown),
             NodeInput::TakenOver(fork) => {
-                let input = Input::TakenOver { by: fork.survivor, fork: Some(fork), side: None };
+                let input =
+                    Input::TakenOver { by: fork.survivor, fork: Some(fork), other_cluster: None };
                 agent.handle_input(now, input);
             }
             NodeInput::DryRun(result) => agent.handle_input(now, Input::DryRun(result)),

@@ -117,7 +117,12 @@ impl World {
             prospect: None,
         });
         let kept = self.nodes[n].models.kept.clone();
-        ModelParameters { offer, switch_record: note, kept, ..ModelParameters::default() }
+        ModelParameters {
+            offer,
+            switch_record: note,
+            carried_over: kept,
+            ..ModelParameters::default()
+        }
     }
 
     /// Returns the conversion of a node that has switched. All data fit both models.

@@ -64,7 +64,9 @@ impl World {
         life.decided_in = seen.term;
         let yields = seen.state.role_of(own).is_witness && seen.conf_state.voters.len() > 1;
         self.oracle.counts.witness_terms += u64::from(yields);
-        ensure("S27", !(yields && seen.has_head), || format!("the witness {n} decides requests"))
+        ensure("S27", !(yields && seen.is_active_leader), || {
+            format!("the witness {n} decides requests")
+        })
     }
 
     /// Destroys the leader and its disk after a change that no other voter than the witness may have,

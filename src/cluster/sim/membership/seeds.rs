@@ -39,7 +39,7 @@ impl World {
             cluster_to_found: None,
             fence_after_ms: self.pair.has_setting.then_some(FENCE_AFTER_MS),
             partner_wait_ms: self.partner_wait_ms(),
-            started_without: None,
+            absent_partner: None,
         };
         if self.has_seeds() || self.pair.has_setting { seeds } else { SeedParameters::default() }
     }

@@ -64,7 +64,7 @@ impl World {
         let Some(life) = &node.life else { return false };
 
         let seen = life.agent.inspect();
-        if !seen.connected.is_empty() {
+        if !seen.connected_peers.is_empty() {
             node.card.met_in = life.number;
         }
 

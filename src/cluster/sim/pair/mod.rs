@@ -255,7 +255,7 @@ impl World {
         };
 
         let is_idle = life.course.is_none() && life.inbox.is_empty();
-        let may_end = is_idle && life.agent.may_shut_down() && !life.agent.owes_release();
+        let may_end = is_idle && life.agent.may_shut_down() && !life.agent.owes_hook_release();
         if !may_end && self.time < deadline {
             self.look_at_stop_soon(n, deadline);
             return Ok(());

@@ -88,7 +88,10 @@ impl World {
     /// Returns what the data directory of a node remembers.
     pub(in crate::sim) fn remembered_validators(&self, n: usize) -> Arc<OwnValidators> {
         let known = self.guard_options(n).map(|options| (NAME.to_owned(), options));
-        Arc::new(OwnValidators { known: known.into_iter().collect(), ..OwnValidators::default() })
+        Arc::new(OwnValidators {
+            registered: known.into_iter().collect(),
+            ..OwnValidators::default()
+        })
     }
 
     /// Handles a call to the validator of a node.

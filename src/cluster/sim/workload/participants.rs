@@ -235,7 +235,7 @@ impl World {
             return;
         }
         let reach: BTreeSet<Incarnation> =
-            seen.connected.difference(&new).copied().chain([own]).collect();
+            seen.connected_peers.difference(&new).copied().chain([own]).collect();
         let entries = effects.persist.iter().flat_map(|persist| &persist.write.entries);
         for entry in entries.filter(|entry| Some(entry.term) == seen.leader_term) {
             let position = LogPosition { index: entry.index, term: entry.term };

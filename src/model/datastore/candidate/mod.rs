@@ -66,7 +66,7 @@ impl Candidate {
             base: running.clone(),
             tree: running.clone(),
             footprint: Footprint::default(),
-            explicit: ExplicitData::nothing(running.seed),
+            explicit: ExplicitData::empty(running.seed),
             index: None,
             memory_bound: 0,
         }
@@ -148,18 +148,18 @@ impl Candidate {
         Ok(())
     }
 
-    /// Takes back what the edits have written and `allowed` lacks, because its `when` has become false
+    /// Takes back what the edits have written and `pruned_tree` lacks, because its `when` has become false
     /// (RFC 7950, 8.3.2). The data of the base stay, so that a later edit can make their `when` true again.
     ///
     /// # Errors
     /// `steps` are used up.
-    pub fn retract(
+    pub fn revert_false_whens(
         &mut self,
         schema: &Schema,
-        allowed: &Tree,
+        pruned_tree: &Tree,
         steps: &Steps<'_>,
     ) -> Result<(), Stopped> {
-        let difference = diff_within(&self.tree, allowed, steps)?;
+        let difference = diff_within(&self.tree, pruned_tree, steps)?;
         let nothing = Tree::empty(self.tree.seed);
 
         for root in Footprint::from_diff(schema, &self.tree, &difference).roots() {
@@ -237,7 +237,7 @@ impl Candidate {
 
     /// Makes the candidate idle if its edits have changed nothing in the end. The commit needs the
     /// same digests, so they cost nothing extra.
-    pub fn detect_idle_edits(&mut self, schema: &Schema) {
+    pub fn drop_noop_edits(&mut self, schema: &Schema) {
         if !self.footprint.is_empty() && self.tree.digest(schema) == self.base.digest(schema) {
             let footprint = std::mem::take(&mut self.footprint);
             *self = Self { footprint, ..Self::new(self.base_revision, &self.base) };
@@ -246,14 +246,14 @@ impl Candidate {
 
     /// Returns whether it is known to equal its base. The data in its footprint still count as
     /// written.
-    pub fn is_idle(&self) -> bool {
+    pub fn equals_base(&self) -> bool {
         self.tree.root.same(&self.base.root)
     }
 
     /// Returns the same edits between other trees. `convert` must change only data outside the footprint.
     pub fn converted(&self, convert: impl Fn(&Tree) -> Tree) -> Self {
         let base = convert(&self.base);
-        let tree = if self.is_idle() { base.clone() } else { convert(&self.tree) };
+        let tree = if self.equals_base() { base.clone() } else { convert(&self.tree) };
         Self { base, tree, ..self.clone() }
     }
 

@@ -47,7 +47,7 @@ impl Overlay {
         let [(base, fits), (tree, _)] =
             self.before_after.each_ref().map(|side| self.copied(schema, side, view.clone()));
         // No revision has this number, so the candidate is always compared with running.
-        let (revision, explicit) = (Revision(u64::MAX), ExplicitData::nothing(view.seed));
+        let (revision, explicit) = (Revision(u64::MAX), ExplicitData::empty(view.seed));
         fits.then(|| Candidate::from_parts(revision, base, tree, self.footprint.clone(), explicit))
     }
 

@@ -40,7 +40,7 @@ pub enum ExplicitData {
 
 impl ExplicitData {
     /// Returns the value for a request without data. `seed` is the seed of the datastore.
-    pub fn nothing(seed: Seed) -> Self {
+    pub fn empty(seed: Seed) -> Self {
         Self::Nodes(Tree::empty(seed))
     }
 

@@ -147,7 +147,7 @@ impl Edit {
     ///
     /// # Errors
     /// If not enough steps are left.
-    pub fn count(&self, steps: &Steps<'_>) -> Result<(), Stopped> {
+    pub fn charge_steps(&self, steps: &Steps<'_>) -> Result<(), Stopped> {
         count_steps(&self.nodes, steps)
     }
 }

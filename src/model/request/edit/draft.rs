@@ -53,7 +53,7 @@ impl Draft {
             let mut failures = Vec::new();
             for (index, edit) in edits.iter().enumerate().filter(|_| !excluded.is_empty()) {
                 steps.take(u64::try_from(excluded.len()).unwrap_or(u64::MAX))?;
-                let mut explicit = ExplicitData::nothing(candidate.base().seed);
+                let mut explicit = ExplicitData::empty(candidate.base().seed);
                 for part in edit.iter().flatten() {
                     explicit.add(schema, part).map_err(|NoMemory| Stopped)?;
                 }

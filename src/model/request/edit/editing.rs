@@ -111,7 +111,7 @@ pub fn edited(
     rights: Option<&Rights>,
     steps: &Steps<'_>,
 ) -> Result<Result<Candidate, RequestError>, Stopped> {
-    edit.count(steps)?;
+    edit.charge_steps(steps)?;
     let (before, mut after) = (DiffBase::new(candidate.tree()), candidate.clone());
     if let Some(Err(denied)) = rights.map(|it| it.check_edit(&before, edit, steps)).transpose()? {
         return Ok(Err(denied.into()));

@@ -51,7 +51,7 @@ pub fn edits_alone(
         let mut result = Candidate::new(revision, running);
         result.delete(schema, edited.deletions());
         result.restore(schema, &edit).ok()?;
-        result.detect_idle_edits(schema);
+        result.drop_noop_edits(schema);
         Some(result)
     };
     attempt().unwrap_or_else(|| edited.yielding_to(schema, revision, running))

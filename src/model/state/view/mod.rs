@@ -61,7 +61,7 @@ pub struct View {
     pub host_keys: Option<Arc<HostKeys>>,
     pub web_logins: WebLogins,
     /// The released applications of this node that only its data directory can remember.
-    pub unlogged_releases: BTreeSet<String>,
+    pub released_validators: BTreeSet<String>,
     /// A session puts it here, because the agent does not know it.
     pub startup: Option<Tree>,
     /// The scheme and the host that a client of RESTCONF has used. Its session puts them here.

@@ -30,7 +30,7 @@ impl Schema {
         for _ in 0..ROUNDS_MAX {
             let before = TreeBefore {
                 tree: &DiffBase::new(&nothing),
-                known: Before::Unknown,
+                validity: Before::Unknown,
                 index: &index,
             };
             let Ok(Err(errors)) = settle(self, before, tree, &|_| Ok(true), &Steps::only(u64::MAX))

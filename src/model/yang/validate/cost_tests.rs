@@ -45,7 +45,7 @@ fn costs(schema: &Schema, entries: u64) -> [u64; 3] {
             tree.diff_to(after, &Steps::only(u64::MAX)).unwrap();
             index = settle(
                 schema,
-                TreeBefore { tree, known: Before::Valid, index: &index },
+                TreeBefore { tree, validity: Before::Valid, index: &index },
                 after,
                 &|_| Ok(true),
                 &steps,

@@ -60,7 +60,7 @@ pub enum Before {
 #[derive(Clone, Copy)]
 pub struct TreeBefore<'a> {
     pub tree: &'a DiffBase<'a>,
-    pub known: Before,
+    pub validity: Before,
     /// The index of `tree`. `settle` also accepts that of another tree.
     pub index: &'a Index,
 }
@@ -106,7 +106,7 @@ pub fn preview(
     is_decided: &dyn Fn(NodeId) -> bool,
     steps: &Steps<'_>,
 ) -> Result<Tree, Stopped> {
-    let known = KnownTree { tree: &DiffBase::new(before), known: Before::Valid, index: None };
+    let known = KnownTree { tree: &DiffBase::new(before), validity: Before::Valid, index: None };
     let (mut settled, mut decided) = (after.clone(), BTreeMap::new());
     for set in &ValidationRules::for_schema(schema).whens {
         let data = IndexedTree { tree: &settled, index: None };
@@ -133,7 +133,7 @@ pub(crate) fn false_whens(
     [before, after]: [&Tree; 2],
     steps: &Steps<'_>,
 ) -> Result<Vec<(KeyPath, DataError)>, Stopped> {
-    let known = KnownTree { tree: &DiffBase::new(before), known: Before::Valid, index: None };
+    let known = KnownTree { tree: &DiffBase::new(before), validity: Before::Valid, index: None };
     let data = IndexedTree { tree: after, index: None };
 
     let mut found = Vec::new();
@@ -202,7 +202,7 @@ pub fn check_whens(
 #[derive(Clone, Copy)]
 struct KnownTree<'a> {
     tree: &'a DiffBase<'a>,
-    known: Before,
+    validity: Before,
     index: Option<&'a Index>,
 }
 
@@ -226,7 +226,7 @@ impl<'a> TreeBefore<'a> {
     }
 
     fn with(self, index: Option<&'a Index>) -> KnownTree<'a> {
-        KnownTree { tree: self.tree, known: self.known, index }
+        KnownTree { tree: self.tree, validity: self.validity, index }
     }
 }
 
@@ -303,7 +303,7 @@ fn violations(
     after: IndexedTree<'_>,
     limit: &Limit<'_>,
 ) -> Result<check::Violations, Stopped> {
-    if set.is_empty() || before.known == Before::Unknown {
+    if set.is_empty() || before.validity == Before::Unknown {
         return check(set, schema, after, &Touched::everything(), limit);
     }
     let follower = TrailFollower::new(
@@ -313,7 +313,7 @@ fn violations(
     );
     let mut touched =
         set.touched(schema, &*before.tree.diff_to(after.tree, limit.steps)?, follower)?;
-    if before.known == Before::MayBeIncomplete {
+    if before.validity == Before::MayBeIncomplete {
         touched.rules.extend(set.on_permanent_nodes(schema));
     }
     check(set, schema, after, &touched, limit)

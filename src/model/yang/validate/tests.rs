@@ -57,7 +57,11 @@ pub(super) fn settle_indexed(
     after: &Tree,
 ) -> Result<Tree, Vec<DataError>> {
     let new = Index::empty(before.seed);
-    let before = TreeBefore { tree: &DiffBase::new(before), known, index: &new.at(schema, before) };
+    let before = TreeBefore {
+        tree: &DiffBase::new(before),
+        validity: known,
+        index: &new.at(schema, before),
+    };
     let (tree, index) =
         settle(schema, before, after, &|_| Ok(false), &Steps::only(u64::MAX)).unwrap()?;
     assert_eq!(index.rows_for_test(), new.at(schema, &tree).rows_for_test());
@@ -346,7 +350,7 @@ fn a_change_of_one_entry_is_checked_in_one_entry() {
     let index = Index::empty(Seed(1)).at(&schema, &before);
     let errors = |after: &Tree| {
         let before =
-            TreeBefore { tree: &DiffBase::new(&before), known: Before::Valid, index: &index };
+            TreeBefore { tree: &DiffBase::new(&before), validity: Before::Valid, index: &index };
         let steps = &Steps::only(u64::MAX);
         let limit = Limit { left: Cell::new(STEPS), steps, errors: VALIDATION_ERRORS_MAX };
         let found = settle_within(&schema, before, after, &|_| Ok(false), &limit);

@@ -96,7 +96,7 @@ impl Fitting<'_> {
             rounds = rounds.saturating_add(1);
             let unknown = TreeBefore {
                 tree: &DiffBase::new(&nothing),
-                known: Before::Unknown,
+                validity: Before::Unknown,
                 index: &no_index,
             };
             let errors = match self.check(unknown, &self.tree).map_err(too_long)? {
@@ -143,8 +143,11 @@ impl Fitting<'_> {
     fn follow(&mut self, mut before: Tree) -> Result<(), Stopped> {
         let mut index = Index::empty(before.seed).at_within(self.schema, &before, self.steps)?;
         while self.steps.left() > self.half {
-            let known =
-                TreeBefore { tree: &DiffBase::new(&before), known: Before::Valid, index: &index };
+            let known = TreeBefore {
+                tree: &DiffBase::new(&before),
+                validity: Before::Valid,
+                index: &index,
+            };
             let Err(errors) = self.check(known, &self.tree)? else { break };
             index = index.at_within(self.schema, &self.tree, self.steps)?;
             before = self.tree.clone();
@@ -231,8 +234,11 @@ impl Fitting<'_> {
         }
         if !missing.is_empty() && self.tree != smallest {
             let (nothing, none) = (Tree::empty(self.tree.seed), Index::empty(self.tree.seed));
-            let before =
-                TreeBefore { tree: &DiffBase::new(&nothing), known: Before::Unknown, index: &none };
+            let before = TreeBefore {
+                tree: &DiffBase::new(&nothing),
+                validity: Before::Unknown,
+                index: &none,
+            };
             if let Ok(checked) = self.check(before, &self.tree) {
                 missing = checked.err().unwrap_or_default();
             }
@@ -259,7 +265,7 @@ impl Fitting<'_> {
         });
         if are_put {
             let before =
-                TreeBefore { tree: &DiffBase::new(&self.tree), known: Before::Valid, index };
+                TreeBefore { tree: &DiffBase::new(&self.tree), validity: Before::Valid, index };
             let limit = Limit::new(self.steps, 1);
             let settled = settle_within(self.schema, before, &with, &|_| Ok(true), &limit);
             if let Ok(Ok((tree, next))) = settled {
@@ -386,7 +392,7 @@ impl Fitting<'_> {
             let mut without = self.tree.clone();
             remove(self.schema, &mut without.root, &location);
             let before =
-                TreeBefore { tree: &DiffBase::new(&self.tree), known: Before::Valid, index };
+                TreeBefore { tree: &DiffBase::new(&self.tree), validity: Before::Valid, index };
             let is_needed = match self.check(before, &without) {
                 Ok(Ok(_)) => false,
                 Ok(Err(errors)) => !errors.iter().all(|error| missing.contains(error)),

@@ -62,7 +62,7 @@ impl PrivateCandidate<'_> {
         };
         self.follow(view, overwritten).await?;
 
-        if self.candidate.is_idle() {
+        if self.candidate.equals_base() {
             return Ok(unedited(view, &self.scope)?.tree().clone());
         }
         Ok(self.candidate.tree().clone())
@@ -84,8 +84,8 @@ impl PrivateCandidate<'_> {
             return Ok(());
         }
 
-        self.candidate.detect_idle_edits(self.session.schema());
-        if !self.candidate.is_idle() {
+        self.candidate.drop_noop_edits(self.session.schema());
+        if !self.candidate.equals_base() {
             return Ok(());
         }
 

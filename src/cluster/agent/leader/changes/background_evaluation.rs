@@ -29,7 +29,7 @@ impl LeaderRole {
     ) {
         if let LeaderPurpose::Change(attempt) = &purpose {
             let txid = attempt.request.txid();
-            let is_last = attempt.is_last();
+            let is_last = attempt.is_last_run();
             logging::debug!(%txid, is_last, "evaluating a change on a separate thread");
         }
 
@@ -48,8 +48,8 @@ impl LeaderRole {
         body: RequestBody,
         base: Option<Tree>,
     ) {
-        let subject = EvaluationKind::DecodeRequest { body: Box::new(body), base };
-        let evaluation = ctx.evaluation_on_applied(subject);
+        let kind = EvaluationKind::DecodeRequest { body: Box::new(body), base };
+        let evaluation = ctx.evaluation_on_applied(kind);
         self.evaluate_in_background(
             ctx,
             LeaderPurpose::DecodeRequest(Box::new(request)),
@@ -145,7 +145,7 @@ impl LeaderRole {
     }
 
     /// Stops the changes of a session that has ended. Returns their transaction ids.
-    pub(in crate::agent::leader) fn stop_changes_of(
+    pub(in crate::agent::leader) fn cancel_evaluations_of(
         &mut self,
         ctx: &mut AgentContext,
         session: SessionKey,

@@ -45,7 +45,7 @@ pub(in crate::agent::leader) fn rollback_change(
     Some(Arc::new(EvaluatedChange::restored(&ctx.schema, head.revision, views, after)))
 }
 
-pub(in crate::agent::leader) fn change_subject(
+pub(in crate::agent::leader) fn evaluation_kind(
     ctx: &AgentContext,
     request: &LeaderRequest,
     change: &Arc<RequestedChange>,
@@ -76,7 +76,7 @@ pub(in crate::agent::leader) fn reevaluation(
     let RequestContent::Change(change) = &request.content else { return None };
     Some(Evaluation {
         is_amendable: false,
-        ..evaluation_on_head(ctx, request, change_subject(ctx, request, change, earlier).ok()?)?
+        ..evaluation_on_head(ctx, request, evaluation_kind(ctx, request, change, earlier).ok()?)?
     })
 }
 
@@ -84,7 +84,7 @@ pub(in crate::agent::leader) fn reevaluation(
 pub(in crate::agent::leader) fn evaluation_on_head(
     ctx: &AgentContext,
     request: &LeaderRequest,
-    subject: EvaluationKind,
+    kind: EvaluationKind,
 ) -> Option<Evaluation> {
     let head = decision_state(ctx)?;
     let views = ChangeView::new(head, view_owner_for(ctx, head, request, Rule::ViewOfOrigin));
@@ -99,7 +99,7 @@ pub(in crate::agent::leader) fn evaluation_on_head(
         requester,
         author: ChangeAuthor::for_request(&ctx.schema, head, request),
         is_amendable,
-        ..ctx.evaluation_on(head.revision, views, subject)
+        ..ctx.evaluation_on(head.revision, views, kind)
     })
 }
 

@@ -36,11 +36,11 @@ pub(in crate::agent::leader) fn find_idempotency_key(
     if request.test_only {
         return KeyStatus::New;
     }
-    if let Some(known) = head.idempotency_keys.find(&request.header.user, &key.name) {
-        if known.request != key.request {
+    if let Some(record) = head.idempotency_keys.find(&request.header.user, &key.name) {
+        if record.request != key.request {
             return KeyStatus::Refused(errors::idempotency_key_reused(&key.name));
         }
-        let Some(revision) = known.revision else {
+        let Some(revision) = record.revision else {
             return KeyStatus::Refused(errors::rolled_back(&key.name));
         };
         let pending = head.confirmed.as_ref();
@@ -71,10 +71,10 @@ pub(in crate::agent::leader) fn find_idempotency_key(
 /// session than `requester` would roll that commit back. `requester` could not confirm it.
 fn other_session_may_roll_back(
     pending: &ConfirmedCommit,
-    known: Revision,
+    revision: Revision,
     requester: Option<SessionKey>,
 ) -> bool {
-    known > pending.base_revision
+    revision > pending.base_revision
         && pending.ends_with(pending.owner)
         && requester != Some(pending.owner)
 }

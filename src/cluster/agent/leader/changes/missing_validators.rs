@@ -61,7 +61,7 @@ pub(in crate::agent::leader) fn unchecked_validators<'a>(
         return names;
     }
 
-    let (schema, devices, validated) =
+    let (schema, reports, validated) =
         (&*ctx.schema, &ctx.peers.applications, &participation.validated);
     let skipped =
         ctx.validator_instances(head).filter(|instance| !participation.has_validated(instance));
@@ -80,12 +80,12 @@ pub(in crate::agent::leader) fn unchecked_validators<'a>(
                     && report.checks.iter().any(|path| touches_subscription(schema, path, changed))
             };
             names.extend(
-                devices.for_member(*incarnation).filter(is_missed).map(|report| &*report.name),
+                reports.for_member(*incarnation).filter(is_missed).map(|report| &*report.name),
             );
         }
 
         // A member that is down has no report, but the log has the validators that it had.
-        let counts = |participant: &&RegisteredParticipant| match participant.kind {
+        let is_skipped = |participant: &&RegisteredParticipant| match participant.kind {
             ParticipantKind::Application => !is_reached,
             ParticipantKind::Linked | ParticipantKind::Pipelined | ParticipantKind::Requirement => {
                 ctx.is_released(head, *incarnation, &participant.name)
@@ -94,7 +94,7 @@ pub(in crate::agent::leader) fn unchecked_validators<'a>(
         let missed = participants
             .iter()
             .filter(|participant| !validated.contains(&participant.name))
-            .filter(counts);
+            .filter(is_skipped);
         names.extend(
             missed
                 .filter(|participant| is_participant_affected(schema, participant, changed))

@@ -86,8 +86,8 @@ pub(in crate::agent::leader) fn check_unchanged(
     if let Some(RequestedChange::Restore(revision)) = request.content.change()
         // Without node-local data, the view is the whole revision.
         && head.running.layout().is_some()
-        && let Some(recall) = head.revision_handle(*revision)
-        && let Ok(Ok(earlier)) = recall.load(&ctx.schema, &Steps::only(u64::MAX))
+        && let Some(handle) = head.revision_handle(*revision)
+        && let Ok(Ok(earlier)) = handle.load(&ctx.schema, &Steps::only(u64::MAX))
     {
         let member = request.view_owner(head);
         return check_idle_rollback(&ctx.schema, revision.0, &earlier, &head.running, member);
@@ -111,11 +111,11 @@ pub(in crate::agent::leader) fn absent_member<'a>(
     ctx: &AgentContext,
     head: &'a State,
 ) -> Option<&'a Member> {
-    let own = ctx.parameters.incarnation;
+    let own_id = ctx.parameters.incarnation;
     head.members.iter().find(|member| {
         // The connection to a fenced card may not have timed out yet.
         let is_fenced = !member.is_up && ctx.pair.partner_in_pair(ctx).is_some();
-        member.incarnation != own
+        member.incarnation != own_id
             && (!ctx.peers.is_connected_follower(member.incarnation)
                 || ctx.peers.has_diverged(member.incarnation)
                 || is_fenced)

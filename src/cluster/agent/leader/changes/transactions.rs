@@ -8,7 +8,7 @@ use crate::agent::evaluation::purpose::{Attempt, LeaderPurpose};
 use crate::agent::evaluation::results::EvaluatedChange;
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::changes::evaluation_input::{
-    change_subject, evaluation_on_head, is_reusable, rollback_change,
+    evaluation_kind, evaluation_on_head, is_reusable, rollback_change,
 };
 use crate::agent::leader::changes::idempotency::{KeyStatus, find_idempotency_key};
 use crate::agent::leader::changes::missing_validators::unchecked_validators;
@@ -16,7 +16,7 @@ use crate::agent::leader::changes::preconditions::{
     check_partial_locks, check_preconditions, check_unchanged,
 };
 use crate::agent::leader::proposals::{decision_state, propose, propose_with_result};
-use crate::agent::leader::timeouts::check_confirm_timeout;
+use crate::agent::leader::timeouts::poll_confirm_timeout;
 use crate::agent::leader::validation::Participation;
 use crate::agent::request::leader_request::{LeaderRequest, RequestContent, RequestedChange};
 use crate::agent::role_event::RoleEvent;
@@ -64,8 +64,8 @@ impl LeaderRole {
             unreachable!("only changes are evaluated")
         };
         let change = Arc::clone(change);
-        if matches!(*change, RequestedChange::Candidate { .. }) && !check_confirm_timeout(ctx) {
-            return self.term_state.confirmations.push_back(attempt.request);
+        if matches!(*change, RequestedChange::Candidate { .. }) && !poll_confirm_timeout(ctx) {
+            return self.term_state.waiting_confirms.push_back(attempt.request);
         }
         match find_idempotency_key(ctx, &attempt.request) {
             KeyStatus::New => {}
@@ -95,12 +95,11 @@ impl LeaderRole {
             );
             return self.validations.open_stacked(ctx, attempt, stacked, below);
         }
-        let subject = match change_subject(ctx, &attempt.request, &change, attempt.earlier.clone())
-        {
-            Ok(subject) => subject,
+        let kind = match evaluation_kind(ctx, &attempt.request, &change, attempt.earlier.clone()) {
+            Ok(kind) => kind,
             Err(error) => return self.abort(ctx, txid, vec![error]),
         };
-        let Some(evaluation) = evaluation_on_head(ctx, &attempt.request, subject) else {
+        let Some(evaluation) = evaluation_on_head(ctx, &attempt.request, kind) else {
             unreachable!("a change is allowed only on a head")
         };
         match evaluation.run(&Steps::only(ctx.parameters.inline_steps_max)) {

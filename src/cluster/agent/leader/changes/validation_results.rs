@@ -6,7 +6,7 @@ use crate::agent::leader::changes::idempotency::{KeyStatus, find_idempotency_key
 use crate::agent::leader::changes::missing_validators::missing_validators;
 use crate::agent::leader::changes::preconditions::{check_conditions, check_locks_and_session};
 use crate::agent::leader::proposals::decision_state;
-use crate::agent::leader::timeouts::check_confirm_timeout;
+use crate::agent::leader::timeouts::poll_confirm_timeout;
 use crate::agent::leader::validation::{Participation, ValidationEnd};
 use crate::agent::request::leader_request::RequestedChange;
 use crate::agent::request::validation::ValidationId;
@@ -72,17 +72,17 @@ impl LeaderRole {
     }
 
     /// Handles members that do not answer in time.
-    pub(in crate::agent) fn check_validation_timeouts(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn expire_validations(&mut self, ctx: &mut AgentContext) {
         self.refuse_overdue_changes(ctx);
 
-        while let Some(member) = self.validations.end_reconnect(ctx) {
+        while let Some(member) = self.validations.pop_reconnect_timeout(ctx) {
             if !ctx.peers.connected().contains(&member) {
                 self.restart_validations_for(ctx, member);
             }
         }
 
-        while let Some(number) = self.validations.overdue(ctx.now.monotonic) {
-            self.validations.time_out(ctx, number);
+        while let Some(number) = self.validations.overdue_slot(ctx.now.monotonic) {
+            self.validations.on_slot_timeout(ctx, number);
             self.process_queue(ctx);
         }
     }
@@ -135,8 +135,7 @@ impl LeaderRole {
     fn propose_slot(&mut self, ctx: &mut AgentContext, number: u64) {
         let change = self.validations.request_in(number).content.change();
         // The validation took time, so the timeout of a confirmed commit may be over.
-        if matches!(change, Some(RequestedChange::Candidate { .. })) && !check_confirm_timeout(ctx)
-        {
+        if matches!(change, Some(RequestedChange::Candidate { .. })) && !poll_confirm_timeout(ctx) {
             return self.validations.restart_slot(ctx, number);
         }
 
@@ -163,16 +162,16 @@ impl LeaderRole {
             return;
         }
 
-        let agreed = self.validations.take_accepted(number);
+        let accepted = self.validations.take_accepted(number);
         if self.propose_or_conclude(
             ctx,
-            agreed.request,
-            agreed.evaluated,
-            (step, &agreed.participation),
+            accepted.request,
+            accepted.evaluated,
+            (step, &accepted.participation),
         ) {
-            self.validations.on_proposed(agreed.slot);
+            self.validations.on_proposed(accepted.slot);
         } else {
-            self.validations.on_dropped(ctx, agreed.slot);
+            self.validations.on_dropped(ctx, accepted.slot);
         }
     }
 }

@@ -90,7 +90,7 @@ impl LeaderRole {
     pub(in crate::agent) fn on_validator_status(
         &mut self,
         ctx: &mut AgentContext,
-        ValidatorStatus { name, is_back }: ValidatorStatus,
+        ValidatorStatus { name, is_back: is_responsive }: ValidatorStatus,
     ) {
         let head = ctx.head.state();
         if !head
@@ -100,7 +100,7 @@ impl LeaderRole {
         }
 
         let deadlines = &mut self.term_state.validator_waits.deadlines;
-        if is_back {
+        if is_responsive {
             deadlines.remove(&name);
             self.retry_waiting_changes(ctx);
         } else {

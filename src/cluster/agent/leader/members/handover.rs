@@ -26,15 +26,15 @@ struct SuccessorSearch {
     next_check: Timestamp,
     /// The time since which some voter has been clearly better.
     better_voter_since: Option<Timestamp>,
-    has_logged_stay: bool,
+    has_logged: bool,
 }
 
 impl Handover {
     /// Transfers leadership if that can help. Unlike a slow leader, this one never steps down: without a
     /// successor, its device is still the best one.
     pub(in crate::agent::leader) fn poll(&mut self, ctx: &mut AgentContext) {
-        let (own, now, term) = (ctx.parameters.incarnation, ctx.now.monotonic, ctx.node.term());
-        let Some((application, _)) = ctx.peers.applications.stuck(own).next() else {
+        let (own_id, now, term) = (ctx.parameters.incarnation, ctx.now.monotonic, ctx.node.term());
+        let Some((application, _)) = ctx.peers.applications.stuck(own_id).next() else {
             self.search = None;
             return;
         };
@@ -47,8 +47,7 @@ impl Handover {
 
         let next_check = now.plus_ms(CHECK_INTERVAL_MS);
         self.search.take_if(|search| search.term != term);
-        let new =
-            SuccessorSearch { term, next_check, better_voter_since: None, has_logged_stay: false };
+        let new = SuccessorSearch { term, next_check, better_voter_since: None, has_logged: false };
         let search = self.search.get_or_insert(new);
         if now < search.next_check {
             return;
@@ -56,7 +55,7 @@ impl Handover {
         search.next_check = next_check;
 
         let Some(best) = search.find_successor(ctx) else {
-            return search.log_reason_to_stay(ctx, application);
+            return search.log_no_handover(ctx, application);
         };
         if now < self.next_handover
             || ctx.peers.leader_failures.is_paused(now)
@@ -81,10 +80,10 @@ impl Handover {
 
 impl SuccessorSearch {
     fn find_successor(&mut self, ctx: &AgentContext) -> Option<Incarnation> {
-        let (peers, own, now) = (&ctx.peers, ctx.parameters.incarnation, ctx.now.monotonic);
+        let (peers, own_id, now) = (&ctx.peers, ctx.parameters.incarnation, ctx.now.monotonic);
         let is_better = |voter| {
             !peers.applications.is_fitness_changing(voter)
-                && peers.compare(ctx, voter, own).is_clearly_better()
+                && peers.compare(ctx, voter, own_id).is_clearly_better()
         };
         let has_better_voter = ctx.node.best_voter_where(is_better).is_some();
         self.better_voter_since = has_better_voter.then(|| self.better_voter_since.unwrap_or(now));
@@ -97,7 +96,7 @@ impl SuccessorSearch {
             if !peers.expected_unapplied(ctx, voter).is_fully_applied() {
                 return is_lasting;
             }
-            peers.applications.has_applied_beyond(voter, own)
+            peers.applications.has_applied_beyond(voter, own_id)
                 || !ctx.rules.hold(Rule::SuccessorHasApplied)
         };
         peers.best_voter(ctx, |voter| {
@@ -105,18 +104,18 @@ impl SuccessorSearch {
         })
     }
 
-    fn log_reason_to_stay(&mut self, ctx: &AgentContext, application: &str) {
+    fn log_no_handover(&mut self, ctx: &AgentContext, application: &str) {
         let peers = &ctx.peers;
         let failed_as_leader = |voter| {
             peers.leader_failures.expected(voter).is_some()
                 && !peers.applications.has_failure(voter)
         };
-        if self.has_logged_stay || self.better_voter_since.is_some() {
+        if self.has_logged || self.better_voter_since.is_some() {
             return;
         }
 
         if let Some(tried) = ctx.node.best_voter_where(failed_as_leader) {
-            self.has_logged_stay = true;
+            self.has_logged = true;
             logging::warn!(
                 application,
                 "a required application does not follow the configuration, but this node remains the leader, \

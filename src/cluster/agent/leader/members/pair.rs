@@ -16,7 +16,7 @@ use smol_str::SmolStr;
 
 /// The last `Paired` of this term.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::agent::leader) struct ProposedPairing {
+pub(in crate::agent::leader) struct ProposedArming {
     boots: [(Incarnation, Boot); 2],
     index: LogIndex,
     at: Timestamp,
@@ -25,12 +25,12 @@ pub(in crate::agent::leader) struct ProposedPairing {
 impl LeaderRole {
     /// Takes the vote of a partner that gives it up, or arms both cards.
     pub(in crate::agent::leader) fn poll_partner(&mut self, ctx: &mut AgentContext) {
-        release_partner(ctx);
+        propose_partner_down(ctx);
         let Some(partner) = ctx.pair.partner() else { return };
 
         ctx.pair.arm_if_alone(&ctx.core);
         if ctx.node.is_only_voter() || ctx.node.has_pending_membership() {
-            self.pairing = None;
+            self.last_arming = None;
         } else if ctx.pair.partner_yields(ctx, &ctx.peers) {
             let role = RoleChange::Learner(partner);
             let change = |context| MembershipChange::Simple { role, context };
@@ -55,7 +55,7 @@ impl LeaderRole {
 
         // A snapshot or a switch that was given up can leave a card unarmed after this entry.
         let now = ctx.now.monotonic;
-        let is_in_flight = self.pairing.is_some_and(|last| {
+        let is_in_flight = self.last_arming.is_some_and(|last| {
             let is_applied = ctx.peers.applied_by(partner) >= last.index;
             last.boots == boots && (!is_applied || now.ms_since(last.at) < PAIRED_RETRY_MS)
         });
@@ -66,14 +66,14 @@ impl LeaderRole {
         let author = Author::Agent(AgentTask::Membership);
         let request = ctx.core.next_request_header(author, SmolStr::default(), ctx.core.now.wall);
         match propose(ctx, Body::Membership { request, change: MemberChange::Paired { boots } }) {
-            Ok(index) => self.pairing = Some(ProposedPairing { boots, index, at: now }),
+            Ok(index) => self.last_arming = Some(ProposedArming { boots, index, at: now }),
             Err(error) => logging::debug!(%error, "could not arm the pair yet"),
         }
     }
 }
 
 /// Releases the locks of a partner that has ended, and takes its participants out of validations.
-pub(in crate::agent) fn release_partner(ctx: &mut AgentContext) {
+pub(in crate::agent) fn propose_partner_down(ctx: &mut AgentContext) {
     ctx.pair.finish_failover(&ctx.core);
     let Some((incarnation, boot)) = ctx.pair.take_ended_boot() else { return };
 

@@ -39,7 +39,7 @@ pub(in crate::agent::leader) struct ClosedSlot {
     /// The slot that was stacked on it.
     child: Option<u64>,
     /// The members that have prepared the change.
-    contacted: BTreeSet<Incarnation>,
+    contacted_members: BTreeSet<Incarnation>,
 }
 
 impl Validations {
@@ -124,12 +124,12 @@ impl Validations {
     /// `on_proposed` or `on_dropped`.
     pub(in crate::agent::leader) fn take_accepted(&mut self, number: u64) -> AcceptedChange {
         let above = self.stacked_on(number).next();
-        let slot = self.take(number);
+        let slot = self.remove_slot(number);
         AcceptedChange {
             request: slot.attempt.request,
             evaluated: slot.evaluated,
             participation: slot.participation,
-            slot: ClosedSlot { number, child: above, contacted: slot.contacted },
+            slot: ClosedSlot { number, child: above, contacted_members: slot.contacted_members },
         }
     }
 
@@ -147,15 +147,15 @@ impl Validations {
         closed: ClosedSlot,
     ) {
         // A new validation of the dropped change may have restarted them already.
-        if let Some(above) = closed.child.filter(|above| self.open.contains_key(above)) {
+        if let Some(above) = closed.child.filter(|above| self.slots.contains_key(above)) {
             self.restart_slot(ctx, above);
         }
-        self.release(ctx, closed.number, &closed.contacted);
+        self.abort_prepared(ctx, closed.number, &closed.contacted_members);
     }
 
     /// Tells the members to release a change that they have prepared, because the validation has
     /// ended without a decision.
-    pub(super) fn release(
+    pub(super) fn abort_prepared(
         &mut self,
         ctx: &mut AgentContext,
         slot: u64,
@@ -187,8 +187,8 @@ impl Validations {
     }
 
     fn requeue(&mut self, ctx: &mut AgentContext, number: u64) {
-        let slot = self.take(number);
-        self.release(ctx, number, &slot.contacted);
+        let slot = self.remove_slot(number);
+        self.abort_prepared(ctx, number, &slot.contacted_members);
         let blocked = BlockedRequest { attempt: slot.attempt, validators: Some(slot.validators) };
         self.blocked.push_front(blocked);
     }
@@ -210,8 +210,8 @@ impl Validations {
         number: u64,
     ) -> Attempt {
         self.restart_stacked(ctx, number);
-        let slot = self.take(number);
-        self.release(ctx, number, &slot.contacted);
+        let slot = self.remove_slot(number);
+        self.abort_prepared(ctx, number, &slot.contacted_members);
         slot.attempt
     }
 

@@ -31,7 +31,7 @@ use std::sync::Arc;
 /// Invariant: two open slots have no validator in common, or they belong to one stack.
 #[derive(Default)]
 pub(super) struct Validations {
-    open: BTreeMap<u64, Slot>,
+    slots: BTreeMap<u64, Slot>,
     /// The final attempt to evaluate a change on a thread of its own. No other change is decided
     /// until it ends (PROTOCOL L11).
     exclusive_evaluation: Option<EvaluationId>,
@@ -71,7 +71,7 @@ struct Slot {
     /// True while an amendment, or the merge with the head, is being evaluated.
     is_evaluating: bool,
     /// The members that were asked. They must be told if the validation ends without a decision.
-    contacted: BTreeSet<Incarnation>,
+    contacted_members: BTreeSet<Incarnation>,
     /// The required applications of the members that have accepted.
     required_validators: BTreeMap<Incarnation, RequiredValidators>,
     participation: Participation,
@@ -119,7 +119,7 @@ impl Slot {
     /// Returns the deadline for the participants that are being asked.
     fn deadline(&self) -> Option<Timestamp> {
         match &self.stage {
-            SlotStage::Amendments { awaited: waits_for, .. } => waits_for.map(|(_, until)| until),
+            SlotStage::Amendments { awaited, .. } => awaited.map(|(_, until)| until),
             SlotStage::Verdicts { missing, until } => (!missing.is_empty()).then_some(*until),
             SlotStage::Refused(_) => None,
         }
@@ -128,11 +128,11 @@ impl Slot {
 
 impl Validations {
     /// Returns the members whose verdicts are missing, each with the number of the slot.
-    pub(super) fn awaited(&self) -> impl Iterator<Item = (Incarnation, u64)> {
-        self.open.iter().flat_map(|(number, slot)| {
+    pub(super) fn awaited_verdicts(&self) -> impl Iterator<Item = (Incarnation, u64)> {
+        self.slots.iter().flat_map(|(number, slot)| {
             let members: Vec<Incarnation> = match &slot.stage {
-                SlotStage::Amendments { awaited: waits_for, .. } => {
-                    waits_for.iter().map(|validator| validator.0.member).collect()
+                SlotStage::Amendments { awaited, .. } => {
+                    awaited.iter().map(|validator| validator.0.member).collect()
                 }
                 SlotStage::Verdicts { missing, .. } => missing.iter().copied().collect(),
                 SlotStage::Refused(_) => Vec::new(),
@@ -154,13 +154,13 @@ impl Validations {
 
     /// Returns the numbers of the open slots for which `predicate` returns true, oldest first.
     fn slot_numbers(&self, predicate: impl Fn(&Slot) -> bool) -> Vec<u64> {
-        self.open.iter().filter(|(_, slot)| predicate(slot)).map(|(number, _)| *number).collect()
+        self.slots.iter().filter(|(_, slot)| predicate(slot)).map(|(number, _)| *number).collect()
     }
 
     /// Returns the slots that are stacked on this one, oldest first.
     fn stacked_on(&self, number: u64) -> impl Iterator<Item = u64> {
-        let validators = self.open.get(&number).map(|slot| &slot.validators);
-        let later = self.open.range(number.saturating_add(1)..);
+        let validators = self.slots.get(&number).map(|slot| &slot.validators);
+        let later = self.slots.range(number.saturating_add(1)..);
         let above = later.filter(move |(_, other)| {
             validators.is_some_and(|own| Arc::ptr_eq(own, &other.validators))
         });
@@ -169,11 +169,11 @@ impl Validations {
 
     /// Returns the number of slots in the stack of this one.
     fn stack_height(&self, slot: &Slot) -> usize {
-        self.open.values().filter(|other| Arc::ptr_eq(&other.validators, &slot.validators)).count()
+        self.slots.values().filter(|other| Arc::ptr_eq(&other.validators, &slot.validators)).count()
     }
 
     /// Returns whether a blocked request has a validator in common with these.
-    fn is_claimed(&self, validators: &ValidatorSet) -> bool {
+    fn has_blocked_on(&self, validators: &ValidatorSet) -> bool {
         let mut blocked = self.blocked.iter();
         blocked.any(|request| {
             request.validators.as_ref().is_none_or(|other| !other.is_disjoint(validators))
@@ -182,9 +182,11 @@ impl Validations {
 
     /// Removes an open slot.
     #[track_caller]
-    fn take(&mut self, number: u64) -> Slot {
+    fn remove_slot(&mut self, number: u64) -> Slot {
         self.exclusive_slot.take_if(|exclusive| *exclusive == number);
-        let Some(slot) = self.open.remove(&number) else { unreachable!("slot {number} is closed") };
+        let Some(slot) = self.slots.remove(&number) else {
+            unreachable!("slot {number} is closed")
+        };
         slot
     }
 
@@ -195,13 +197,13 @@ impl Validations {
 
     /// Returns when an open validation, or the wait for a member, times out.
     pub(super) fn deadline(&self) -> Option<Timestamp> {
-        let bottom_slots = self.open.values().filter(|slot| slot.parent.is_none());
+        let bottom_slots = self.slots.values().filter(|slot| slot.parent.is_none());
         bottom_slots.filter_map(Slot::deadline).chain(self.reconnecting.values().copied()).min()
     }
 
     /// Forgets all validations, because this node does not lead any more.
     pub(super) fn end_term(&mut self) {
-        self.open.clear();
+        self.slots.clear();
         self.blocked.clear();
         self.exclusive_evaluation = None;
         self.exclusive_slot = None;
@@ -209,11 +211,11 @@ impl Validations {
 
     /// Returns whether no validation is open, and no request waits for one.
     pub(super) fn is_idle(&self) -> bool {
-        self.open.is_empty() && self.blocked.is_empty()
+        self.slots.is_empty() && self.blocked.is_empty()
     }
 
     pub(super) fn open_count(&self) -> usize {
-        self.open.len()
+        self.slots.len()
     }
 
     /// Returns the bottom slot of each stack, oldest first.
@@ -227,7 +229,7 @@ impl Validations {
     }
 
     /// Returns the oldest slot whose members have not answered in time.
-    pub(super) fn overdue(&self, now: Timestamp) -> Option<u64> {
+    pub(super) fn overdue_slot(&self, now: Timestamp) -> Option<u64> {
         let is_due = |slot: &Slot| {
             slot.parent.is_none() && slot.deadline().is_some_and(|until| now >= until)
         };
@@ -253,14 +255,14 @@ impl Validations {
     /// Returns a slot that must be open. A number from a message needs a check instead.
     #[track_caller]
     fn slot(&self, number: u64) -> &Slot {
-        let Some(slot) = self.open.get(&number) else { unreachable!("slot {number} is closed") };
+        let Some(slot) = self.slots.get(&number) else { unreachable!("slot {number} is closed") };
         slot
     }
 
     /// Returns a slot as `slot` does, for a change.
     #[track_caller]
     fn slot_mut(&mut self, number: u64) -> &mut Slot {
-        let Some(slot) = self.open.get_mut(&number) else {
+        let Some(slot) = self.slots.get_mut(&number) else {
             unreachable!("slot {number} is closed")
         };
         slot
@@ -305,13 +307,13 @@ impl Validations {
         Ok(())
     }
 
-    /// Stops the evaluations for which `is_needless` returns true.
+    /// Stops the evaluations for which `should_stop` returns true.
     pub(super) fn stop_evaluations(
         &mut self,
         ctx: &mut AgentContext,
-        is_needless: impl Fn(&EvaluationPurpose) -> bool,
+        should_stop: impl Fn(&EvaluationPurpose) -> bool,
     ) {
-        for id in ctx.core.evaluations.stop(&mut ctx.core.effects, is_needless) {
+        for id in ctx.core.evaluations.stop(&mut ctx.core.effects, should_stop) {
             self.stop_waiting_for(id);
         }
     }

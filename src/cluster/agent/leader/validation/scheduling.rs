@@ -66,7 +66,7 @@ impl Validations {
             SlotPosition::Blocked => {}
         }
 
-        attempt.earlier = attempt.is_costly().then_some(evaluated);
+        attempt.earlier = attempt.ran_in_background().then_some(evaluated);
         Placement::Blocked(Box::new(BlockedRequest { attempt, validators: Some(validators) }))
     }
 
@@ -78,7 +78,7 @@ impl Validations {
         ctx: &AgentContext,
         attempt: &Attempt,
     ) -> Option<(Arc<EvaluatedChange>, u64)> {
-        let (&number, top) = self.open.last_key_value()?;
+        let (&number, top) = self.slots.last_key_value()?;
         // With this policy, `validate_or_propose` also looks for participants that are starting.
         let is_strict = ctx.head.state()?.policy == Policy::FullySynchronous;
         if is_strict
@@ -111,7 +111,7 @@ impl Validations {
         attempt: &Attempt,
         validators: &ValidatorSet,
     ) -> SlotPosition {
-        let is_behind = !attempt.has_waited && self.is_claimed(validators);
+        let is_behind = !attempt.has_waited && self.has_blocked_on(validators);
         if is_behind { SlotPosition::Blocked } else { self.position_for(ctx, attempt, validators) }
     }
 
@@ -121,7 +121,8 @@ impl Validations {
         attempt: &Attempt,
         validators: &ValidatorSet,
     ) -> SlotPosition {
-        let top = self.open.iter().rev().find(|(_, slot)| !slot.validators.is_disjoint(validators));
+        let top =
+            self.slots.iter().rev().find(|(_, slot)| !slot.validators.is_disjoint(validators));
         let Some((number, top)) = top.filter(|_| ctx.rules.hold(Rule::VotesInOrder)) else {
             return SlotPosition::Free;
         };
@@ -130,7 +131,7 @@ impl Validations {
             validators.iter().all(|validator| validator.is_application() && !validator.rewrites)
                 && attempt.may_stack
                 && attempt.times_overtaken < VALIDATIONS_OVERTAKEN_MAX
-                && !attempt.is_costly()
+                && !attempt.ran_in_background()
                 && !attempt.request.test_only
                 && !top.attempt.request.test_only
                 && matches!(top.stage, SlotStage::Verdicts { .. })
@@ -183,7 +184,7 @@ impl Validations {
         BlockedRequest { attempt, validators }: &BlockedRequest,
     ) -> bool {
         let is_free = |validators: &Arc<ValidatorSet>| {
-            !self.is_claimed(validators)
+            !self.has_blocked_on(validators)
                 && self.position_for(ctx, attempt, validators) != SlotPosition::Blocked
         };
         !self.is_exclusive() && validators.as_ref().map_or(self.is_idle(), is_free)

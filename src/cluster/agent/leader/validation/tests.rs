@@ -5,7 +5,7 @@ use crate::agent::effects::ToPeer;
 use crate::agent::evaluation::Outcome;
 use crate::agent::evaluation::purpose::Attempt;
 use crate::agent::evaluation::results::EvaluatedChange;
-use crate::agent::input::AgentStart;
+use crate::agent::input::AgentInit;
 use crate::agent::leader::changes::evaluation_input::reevaluation;
 use crate::agent::leader::validation::scheduling::Placement;
 use crate::agent::leader::validation::{ValidationEnd, Validations};
@@ -35,7 +35,7 @@ impl Fixture {
     /// `n2` validates the leafs `both` and `second`, and `n3` validates `both` and `third`.
     fn new() -> Self {
         let schema = quorate_model::yang::libyang::compile_for_test(&[("m", MODEL)]);
-        let mut ctx = AgentContext::new(AgentStart::for_test(&schema, 1, &[1, 2, 3])).unwrap();
+        let mut ctx = AgentContext::new(AgentInit::for_test(&schema, 1, &[1, 2, 3])).unwrap();
         let leader = Member::joining(Incarnation(1), "n1", "");
         ctx.state.members =
             [leader, member_with_validator(2, "second"), member_with_validator(3, "third")]
@@ -87,8 +87,8 @@ impl Fixture {
     /// Lets the next deadline pass, and returns the validations that end by it.
     fn wait(&mut self) -> Vec<ValidationEnd> {
         self.ctx.now.monotonic = self.validations.deadline().unwrap();
-        let slot = self.validations.overdue(self.ctx.now.monotonic).unwrap();
-        self.validations.time_out(&mut self.ctx, slot);
+        let slot = self.validations.overdue_slot(self.ctx.now.monotonic).unwrap();
+        self.validations.on_slot_timeout(&mut self.ctx, slot);
         self.ends()
     }
 

@@ -161,7 +161,7 @@ impl Validations {
     }
 
     /// Ends the wait for a member whose time to reconnect is over, and returns this member.
-    pub(in crate::agent::leader) fn end_reconnect(
+    pub(in crate::agent::leader) fn pop_reconnect_timeout(
         &mut self,
         ctx: &AgentContext,
     ) -> Option<Incarnation> {

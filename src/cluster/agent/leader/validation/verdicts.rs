@@ -51,7 +51,7 @@ impl Slot {
             stage: SlotStage::Amendments { contacted: ValidatorSet::new(), awaited: None },
             amendments: Vec::new(),
             is_evaluating: false,
-            contacted: BTreeSet::new(),
+            contacted_members: BTreeSet::new(),
             required_validators: BTreeMap::new(),
             participation: Participation::default(),
         }
@@ -72,7 +72,7 @@ impl Validations {
         }
 
         let may_rewrite = slot.validators.iter().any(|validator| validator.rewrites);
-        self.open.insert(number, slot);
+        self.slots.insert(number, slot);
         if may_rewrite {
             return self.request_next_amendment(ctx, number);
         }
@@ -88,7 +88,7 @@ impl Validations {
         number: u64,
     ) -> Option<ValidationEnd> {
         // The end of another validation may have closed this slot.
-        let slot = self.open.get(&number).filter(|slot| !slot.is_evaluating)?;
+        let slot = self.slots.get(&number).filter(|slot| !slot.is_evaluating)?;
         let changed = &slot.evaluated.difference.paths;
         match &slot.stage {
             SlotStage::Amendments { awaited: Some((awaited, _)), .. } => {
@@ -125,7 +125,7 @@ impl Validations {
         };
 
         let refusal =
-            DetailedRefusal { participant: name.to_owned(), ..errors::APPLICATION_AWAY.into() };
+            DetailedRefusal { participant: name.to_owned(), ..errors::APPLICATION_ABSENT.into() };
         self.refuse_slot(ctx, number, member, refusal);
         self.advance_slot(ctx, number)
     }
@@ -197,7 +197,7 @@ impl Validations {
         kind: PrepareKind,
     ) {
         let slot = self.slot_mut(number);
-        slot.contacted.insert(to);
+        slot.contacted_members.insert(to);
         let (request, evaluated) = (&slot.attempt.request, &slot.evaluated);
         let is_own = to == ctx.parameters.incarnation;
         let prepare = Box::new(Prepare {
@@ -246,7 +246,7 @@ impl Validations {
         verdict: Verdict,
     ) -> bool {
         let leads = ctx.leading_term() == Some(term);
-        let slot = self.open.get_mut(&number);
+        let slot = self.slots.get_mut(&number);
         let Some(slot) = slot.filter(|_| leads) else { return false };
         let expected = match (&mut slot.stage, kind) {
             (
@@ -304,7 +304,7 @@ impl Validations {
             Verdict::RefusedWithTag(refusal, tag) => {
                 self.refuse_slot(ctx, number, member, *refusal);
                 if let Some(Slot { stage: SlotStage::Refused(error), .. }) =
-                    self.open.get_mut(&number)
+                    self.slots.get_mut(&number)
                 {
                     error.tag = ErrorTag::from_application_tag(&tag);
                 }
@@ -324,14 +324,14 @@ impl Validations {
         slot.is_evaluating = true;
         slot.amendments.push(Arc::new(edit));
         let evaluated = Arc::clone(&slot.evaluated);
-        let subject = EvaluationKind::Amendment {
+        let kind = EvaluationKind::Amendment {
             after: evaluated.after.clone(),
             change: slot.attempt.request.content.clone(),
             amendments: slot.amendments.clone(),
         };
         let evaluation = Evaluation {
             is_amendable: !evaluated.violations.is_empty(),
-            ..ctx.evaluation_on(evaluated.base, evaluated.views.clone(), subject)
+            ..ctx.evaluation_on(evaluated.base, evaluated.views.clone(), kind)
         };
         match evaluation.run(&Steps::only(ctx.parameters.inline_steps_max)) {
             Ok(outcome) => self.on_amendment_evaluated(ctx, number, member, outcome),
@@ -398,12 +398,21 @@ impl Validations {
     /// With `fully-synchronous`, a missing verdict counts as a refusal. Otherwise the change goes
     /// on if a majority of Raft's voters has accepted or was not asked (PROTOCOL F17). But it does
     /// not pass the required application of a member that is alive, and only late (M7).
-    pub(in crate::agent::leader) fn time_out(&mut self, ctx: &mut AgentContext, number: u64) {
+    pub(in crate::agent::leader) fn on_slot_timeout(
+        &mut self,
+        ctx: &mut AgentContext,
+        number: u64,
+    ) {
         let slot = self.slot_mut(number);
         match &mut slot.stage {
             SlotStage::Amendments { awaited: waits_for, .. } => {
-                if let Some((voter, _)) = waits_for.take() {
-                    self.refuse_slot(ctx, number, voter.member, "it did not answer in time".into());
+                if let Some((validator, _)) = waits_for.take() {
+                    self.refuse_slot(
+                        ctx,
+                        number,
+                        validator.member,
+                        "it did not answer in time".into(),
+                    );
                 }
             }
             SlotStage::Verdicts { missing, .. } => {
@@ -450,10 +459,10 @@ impl Validations {
     ) {
         let member = ctx.head.state().and_then(|head| head.member(member));
         let member = member.map_or("", |member| &member.name);
-        let mut error = errors::refused(member, &why.participant, &why.reason);
-        let is_away =
-            [errors::APPLICATION_AWAY, errors::APPLICATION_AWAITS_MODELS].contains(&&*why.reason);
-        if is_away && ctx.needs_release(&ctx.state, &why.participant) {
+        let mut error = errors::participant_refused(member, &why.participant, &why.reason);
+        let is_absent =
+            [errors::APPLICATION_ABSENT, errors::APPLICATION_AWAITS_MODELS].contains(&&*why.reason);
+        if is_absent && ctx.blocks_until_released(&ctx.state, &why.participant) {
             error.message += &errors::release_advice(&why.participant);
         }
         error.app_tag = why.app_tag.or(error.app_tag);
@@ -461,8 +470,8 @@ impl Validations {
         self.restart_stacked(ctx, number);
         let slot = self.slot_mut(number);
         slot.stage = SlotStage::Refused(Box::new(error));
-        let contacted = std::mem::take(&mut slot.contacted);
-        self.release(ctx, number, &contacted);
+        let contacted = std::mem::take(&mut slot.contacted_members);
+        self.abort_prepared(ctx, number, &contacted);
     }
 }
 

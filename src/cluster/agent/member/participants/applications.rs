@@ -5,7 +5,7 @@
 
 use crate::agent::context::AgentContext;
 use crate::agent::member::MemberRole;
-use crate::agent::request::validation::RequiredData;
+use crate::agent::request::validation::RequiredPaths;
 use crate::agent::role_event::RoleEvent;
 use crate::limits::{APPLYING_GRACE_MS, PARTICIPANTS_MAX, VALIDATOR_AWAY_MS, VALIDATOR_QUICK_MS};
 use crate::replication::state::participants::ParticipantKind;
@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 pub(in crate::agent::member) struct Applications {
     /// The names and data of the required applications. The log lists them as participants too, so
     /// that the leader sends this member validation requests for their paths.
-    pub(in crate::agent::member) required: BTreeMap<u32, (String, RequiredData)>,
+    pub(in crate::agent::member) required: BTreeMap<u32, (String, RequiredPaths)>,
     pub(in crate::agent::member) attached: BTreeMap<u32, Application>,
     next_number: u32,
     /// The required applications that have not attached in this boot.
@@ -113,7 +113,7 @@ impl Application {
 }
 
 impl Applications {
-    pub(in crate::agent::member) fn new(required: Vec<(String, RequiredData)>) -> Self {
+    pub(in crate::agent::member) fn new(required: Vec<(String, RequiredPaths)>) -> Self {
         let not_yet_attached = required.iter().map(|(name, _)| name.clone()).collect();
         let first_number = ParticipantKind::Requirement.first_number();
         let required: BTreeMap<u32, _> = (first_number..).zip(required).collect();
@@ -138,13 +138,16 @@ impl Applications {
     pub(in crate::agent::member) fn paths(&self) -> impl Iterator<Item = (u32, &[Vec<NodeId>])> {
         let validators = self.attached.iter().filter(|(_, it)| it.is_validator());
         let validators = validators.map(|(number, it)| (*number, &*it.registration.paths));
-        self.required.iter().map(|(number, (_, data))| (*number, &*data.watched)).chain(validators)
+        self.required
+            .iter()
+            .map(|(number, (_, data))| (*number, &*data.watched_paths))
+            .chain(validators)
     }
 
     /// Returns the required applications that do not take part.
     pub(in crate::agent::member) fn missing(
         &self,
-    ) -> impl Iterator<Item = &(String, RequiredData)> {
+    ) -> impl Iterator<Item = &(String, RequiredPaths)> {
         self.required.values().filter(|(name, _)| {
             let mut validating =
                 self.attached.values().filter(|it| it.status == ApplicationStatus::Validating);
@@ -371,7 +374,7 @@ impl MemberRole {
         let participants = &self.participants;
         let waits = |number: u32| {
             !is_registered(ctx, number)
-                || !ctx.is_logged_validator(participants.name_of(number))
+                || !ctx.is_log_up_to_date(participants.name_of(number))
                 || participants.has_started_validation(number)
                     && ctx.rules.hold(Rule::NewcomersWait)
         };

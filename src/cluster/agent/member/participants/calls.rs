@@ -5,7 +5,7 @@
 //! because an answer takes a round trip through the agent's thread, which also waits for the disk.
 
 use crate::agent::context::AgentContext;
-use crate::agent::errors::{APPLICATION_AWAITS_MODELS, APPLICATION_AWAY, release_advice};
+use crate::agent::errors::{APPLICATION_ABSENT, APPLICATION_AWAITS_MODELS, release_advice};
 use crate::agent::member::MemberRole;
 use crate::agent::member::participants::applications::{ApplicationStatus, is_registered};
 use crate::agent::member::participants::validation_requests::send_verdict;
@@ -132,7 +132,7 @@ impl MemberRole {
             Some(it) => {
                 it.status == ApplicationStatus::Joining
                     && is_registered(ctx, *validator)
-                    && ctx.is_logged_validator(&it.registration.name)
+                    && ctx.is_log_up_to_date(&it.registration.name)
             }
             None => {
                 participants.linked(*validator).is_some_and(|it| !participants.has_started(it.id))
@@ -196,7 +196,7 @@ impl MemberRole {
                 let reason = if participants.applications.has_other_models(name) {
                     APPLICATION_AWAITS_MODELS
                 } else {
-                    APPLICATION_AWAY
+                    APPLICATION_ABSENT
                 };
                 let verdict =
                     Verdict::Refused { participant: name.clone(), reason: reason.to_owned() };
@@ -358,7 +358,7 @@ impl MemberRole {
 
         let (name, mut reason) =
             (self.participants.name_of(validator).to_owned(), reason.to_owned());
-        if ctx.needs_release(&ctx.state, &name) {
+        if ctx.blocks_until_released(&ctx.state, &name) {
             reason += &release_advice(&name);
         }
 

@@ -2,7 +2,7 @@
 
 use crate::agent::context::AgentContext;
 use crate::agent::member::MemberRole;
-use crate::agent::request::validation::{RequiredData, ValidationRequest};
+use crate::agent::request::validation::{RequiredPaths, ValidationRequest};
 use crate::agent::sharing::KnownReports;
 use crate::replication::required_validators::stand_ins;
 use crate::rules::Rule;
@@ -15,7 +15,7 @@ impl MemberRole {
         &self,
         ctx: &AgentContext,
         name: &String,
-        data: &RequiredData,
+        data: &RequiredPaths,
         request: &ValidationRequest,
     ) -> bool {
         let policy = request.scope.policy;

@@ -16,7 +16,7 @@ use crate::agent::member::participants::released_applications::Failures;
 use crate::agent::member::participants::validation_requests::send_verdict;
 use crate::agent::member::startup::DeliveredConfig;
 use crate::agent::request::validation::{
-    ReceivedValidation, RequiredData, ValidationRequest, changed_paths, paths_overlap,
+    ReceivedValidation, RequiredPaths, ValidationRequest, changed_paths, paths_overlap,
 };
 use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
 use crate::replication::message::{PrepareKind, Verdict};
@@ -149,7 +149,7 @@ pub(super) struct OpenCall {
 impl Participants {
     pub(in crate::agent) fn new(
         mut linked: Vec<LocalParticipant>,
-        required: Vec<(String, RequiredData)>,
+        required: Vec<(String, RequiredPaths)>,
     ) -> Self {
         linked.sort_by_key(|participant| (participant.priority, participant.id));
         let applications = Applications::new(required);
@@ -348,7 +348,7 @@ impl MemberRole {
         });
         let Applications { required, attached, .. } = &participants.applications;
         let required = required.iter().map(|(number, (name, data))| {
-            record(ParticipantKind::Requirement, *number, name, &data.watched)
+            record(ParticipantKind::Requirement, *number, name, &data.watched_paths)
         });
         let validators = attached.iter().filter(|(_, it)| it.is_validator()).map(|(number, it)| {
             let it = &it.registration;

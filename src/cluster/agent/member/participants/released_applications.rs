@@ -78,7 +78,7 @@ impl MemberRole {
 
     /// Ends the releases that are not in the log, if their applications work again.
     pub(in crate::agent) fn end_unlogged_releases(&self, ctx: &mut AgentContext) {
-        let unlogged = ctx.parameters.validators.unlogged_releases.iter();
+        let unlogged = ctx.parameters.validators.released_validators.iter();
         let is_over = |name: &&String| {
             self.has_recovered(ctx, name)
                 || ctx
@@ -89,7 +89,7 @@ impl MemberRole {
                     .contains_key(*name)
         };
         for name in Vec::from_iter(unlogged.filter(is_over).cloned()) {
-            Arc::make_mut(&mut ctx.parameters.validators).unlogged_releases.remove(&name);
+            Arc::make_mut(&mut ctx.parameters.validators).released_validators.remove(&name);
             ctx.view_is_stale = true;
         }
     }
@@ -102,14 +102,16 @@ impl MemberRole {
 
         let own = &ctx.parameters.validators;
         let logged = ctx.state.validators.on_member(ctx.parameters.incarnation);
-        let names = own.known.keys().chain(logged.known.keys());
-        let differing = names.filter(|name| own.known.get(*name) != logged.known.get(*name));
+        let names = own.registered.keys().chain(logged.known.keys());
+        let differing = names.filter(|name| own.registered.get(*name) != logged.known.get(*name));
         let differing = BTreeSet::from_iter(differing).into_iter();
         let ended = logged.released.iter().filter(|(name, _)| self.has_recovered(ctx, name));
 
         let update = ValidatorUpdate {
-            known: differing.map(|name| (name.clone(), own.known.get(name).cloned())).collect(),
-            released: own.unlogged_releases.iter().cloned().collect(),
+            known: differing
+                .map(|name| (name.clone(), own.registered.get(name).cloned()))
+                .collect(),
+            released: own.released_validators.iter().cloned().collect(),
             ended: ended.map(|(name, release)| (name.clone(), *release)).collect(),
         };
         (update != ValidatorUpdate::default()).then_some(update)
@@ -149,7 +151,7 @@ impl MemberRole {
         let Some(attached) = connected.find(|application| application.registration.name == name)
         else {
             let is_required = applications.required.values().any(|(required, _)| required == name);
-            return !is_required && !ctx.parameters.validators.known.contains_key(name);
+            return !is_required && !ctx.parameters.validators.registered.contains_key(name);
         };
 
         let is_over = |since: Timestamp| ctx.now.monotonic.ms_since(since) >= PROBATION_MS;

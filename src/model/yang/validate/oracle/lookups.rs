@@ -193,7 +193,7 @@ fn run(seed: u64) -> usize {
         let reported = |known| -> BTreeSet<String> {
             let (steps, before) = (
                 Steps::only(u64::MAX),
-                TreeBefore { tree: &DiffBase::new(&before), known, index: &index },
+                TreeBefore { tree: &DiffBase::new(&before), validity: known, index: &index },
             );
             let errors = settle_within(
                 &schema,

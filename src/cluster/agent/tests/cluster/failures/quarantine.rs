@@ -34,7 +34,7 @@ impl Cluster {
         let log = RecoveredLog { snapshot: Some(meta), hard_state, entries: Vec::new() };
         self.add(id, &[], Vec::new());
         let start =
-            AgentStart { parameters, log, state, ..AgentStart::for_test(&self.schema, id, &[]) };
+            AgentInit { parameters, log, state, ..AgentInit::for_test(&self.schema, id, &[]) };
         let mut agent = Agent::new(start).unwrap();
         agent.start(self.now());
         self.nodes.get_mut(&id).unwrap().agent = agent;

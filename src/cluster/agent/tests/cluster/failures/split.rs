@@ -30,7 +30,7 @@ fn after_takeover() -> (Cluster, Fork) {
 }
 
 fn takeover_input(fork: Fork) -> Input {
-    Input::TakenOver { by: fork.survivor, fork: Some(fork), side: None }
+    Input::TakenOver { by: fork.survivor, fork: Some(fork), other_cluster: None }
 }
 
 /// Checks whether a member leaves after this input. If it stays, it must report the other side.
@@ -91,7 +91,7 @@ fn an_acknowledged_change_counts_before_it_is_applied() {
 fn a_member_stays_if_the_survivor_has_no_record_of_its_takeover() {
     let (mut cluster, fork) = after_takeover();
     let leader = cluster.leader();
-    let input = Input::TakenOver { by: fork.survivor, fork: None, side: None };
+    let input = Input::TakenOver { by: fork.survivor, fork: None, other_cluster: None };
     check(&mut cluster, leader, input, false);
 }
 

@@ -205,7 +205,7 @@ fn a_delivered_snapshot_ends_a_refusal() {
         [(SnapshotDelivery::Failed, true), (SnapshotDelivery::Arrived, false)]
     {
         agent.on_snapshot_sent(now, Incarnation(2), delivery);
-        assert_eq!(agent.ctx.info.refused.contains_key(&Incarnation(2)), is_refused);
+        assert_eq!(agent.ctx.info.refused_peers.contains_key(&Incarnation(2)), is_refused);
     }
 }
 
@@ -216,7 +216,7 @@ fn the_reason_of_a_refusal_names_members() {
     let agent = &mut cluster.nodes.get_mut(&1).unwrap().agent;
     let why = "member 2 has other modules than member 1, and member 12 and member x do not exist";
     agent.peer_refused(Now::default(), Incarnation(2), why.to_owned());
-    let (shown, _) = &agent.ctx.info.refused[&Incarnation(2)];
+    let (shown, _) = &agent.ctx.info.refused_peers[&Incarnation(2)];
     let names = "node-2 has other modules than node-1, and member 12 and member x do not exist";
     assert_eq!(shown, names);
 }

@@ -28,7 +28,7 @@ fn the_outcome_of_a_commit_is_found_on_every_node() {
             let expected = [("outcome", "committed".to_owned()), ("revision", "1".to_owned())];
             assert_eq!(output, expected);
         }
-        assert_eq!(cluster.nodes[&id].agent.ctx.info.committed, 1);
+        assert_eq!(cluster.nodes[&id].agent.ctx.info.committed_count, 1);
     }
 }
 

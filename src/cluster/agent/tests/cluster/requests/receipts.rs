@@ -125,7 +125,7 @@ fn each_step_of_a_confirmed_commit_is_applied_everywhere_before_its_ok() {
 
     for step in [confirmed(3, None, None), confirmed(9, None, None), commit(None)] {
         cluster.ok(at, step);
-        let timers = [at.0, follower].map(|id| cluster.nodes[&id].agent.ctx.confirmed_since);
+        let timers = [at.0, follower].map(|id| cluster.nodes[&id].agent.ctx.confirm_timer);
         assert_eq!(timers[0], timers[1]);
     }
 }

@@ -1,6 +1,6 @@
 //! Applications that validate changes, and come and go (PROTOCOL M7).
 
-use crate::agent::request::validation::RequiredData;
+use crate::agent::request::validation::RequiredPaths;
 use crate::agent::tests::cluster::*;
 use crate::limits::{
     PREPARE_TIMEOUT_MS, PROBATION_MS, REQUIRED_SEARCH_ENTRIES_MAX, REQUIRED_SEARCH_STEPS_MAX,
@@ -30,11 +30,11 @@ impl Cluster {
         let mut cluster = Self::empty();
         let voters: Vec<u64> = (1..=count).collect();
         voters.iter().for_each(|id| cluster.add(*id, &voters, Vec::new()));
-        let mut start = AgentStart::for_test(&cluster.schema, count, &voters);
+        let mut start = AgentInit::for_test(&cluster.schema, count, &voters);
         let ApplicationRegistration { name, paths, .. } = cluster.validator("a", &["a"]);
-        start.parameters.required = vec![RequiredApplication { name, paths }];
+        start.parameters.required_applications = vec![RequiredApplication { name, paths }];
         if let Request::EditConfig { edit, .. } = cluster.set(Datastore::Running, "a", initial) {
-            start.parameters.initial = initial.map(|_| edit);
+            start.parameters.initial_config = initial.map(|_| edit);
         }
         let mut agent = Agent::new(start).unwrap();
         agent.start(cluster.now());
@@ -303,7 +303,7 @@ fn needs_required(xml: &str, path: &str) -> bool {
     let schema = quorate_model::yang::libyang::compile_for_test(&[("l", model)]);
     let after = tree_of_xml(&schema, &format!("<e xmlns='urn:l'><k>1</k>{xml}</e>"));
     let before = Tree::empty(after.seed);
-    RequiredData::new(&schema, &[parse_schema_path(&schema, path).unwrap()])
+    RequiredPaths::new(&schema, &[parse_schema_path(&schema, path).unwrap()])
         .is_altered(&schema, [&before, &after])
 }
 
@@ -327,7 +327,7 @@ fn the_search_for_defaults_of_a_required_application_ends_after_a_fixed_number_o
     let model = r#"module l { namespace "urn:l"; prefix l; leaf on { type uint8; } list e { key k;
         leaf k { type string; } leaf w { when "/on = 1"; type string; default "w"; } } }"#;
     let schema = quorate_model::yang::libyang::compile_for_test(&[("l", model)]);
-    let data = RequiredData::new(&schema, &[parse_schema_path(&schema, "/l:e").unwrap()]);
+    let data = RequiredPaths::new(&schema, &[parse_schema_path(&schema, "/l:e").unwrap()]);
     let is_altered = |entries: u64, on: u8| {
         let list: String =
             (0..entries).map(|k| format!("<e xmlns='urn:l'><k>{k}</k></e>")).collect();

@@ -2,7 +2,7 @@
 
 use crate::agent::core::Core;
 use crate::agent::input::AgentInit;
-use crate::agent::pair::Pairing;
+use crate::agent::pair::PairController;
 use crate::agent::peers::Peers;
 use crate::raft::RaftStartError;
 use std::ops::{Deref, DerefMut};
@@ -14,7 +14,7 @@ use std::ops::{Deref, DerefMut};
 pub(super) struct AgentContext {
     pub(super) core: Core,
     pub(super) peers: Peers,
-    pub(super) pair: Pairing,
+    pub(super) pair: PairController,
 }
 
 impl AgentContext {
@@ -26,7 +26,7 @@ impl AgentContext {
         let vacated_term =
             init.parameters.models.switch_record.and_then(|record| record.vacated_term);
         let core = Core::new(init)?;
-        Ok(Self { core, peers: Peers::new(vacated_term), pair: Pairing::default() })
+        Ok(Self { core, peers: Peers::new(vacated_term), pair: PairController::default() })
     }
 }
 

@@ -168,14 +168,17 @@ impl Agent {
             rollback_deadline(&self.ctx, now),
             self.leader.validation_deadline(),
             self.member.participants_deadline(),
-            self.member.release_due(&self.ctx, now.monotonic),
+            self.member.probation_end_due(&self.ctx, now.monotonic),
             self.session.pending_due(&self.ctx),
             self.ack_due(now),
             self.ctx.peers.deferred_commit_due(),
             self.session.kill_due(),
             self.session.reads_due(),
-            self.member.opening_due(&self.ctx),
-            self.ctx.switchover.next_deadline(now.monotonic).filter(|_| self.ctx.peers.is_alone),
+            self.member.netconf_open_due(&self.ctx),
+            self.ctx
+                .switchover
+                .next_deadline(now.monotonic)
+                .filter(|_| self.ctx.peers.is_standalone),
             self.member.local_data_due(&self.ctx),
             self.member.commit_index_due(),
             self.member.active_only_due(&self.ctx, now.monotonic),

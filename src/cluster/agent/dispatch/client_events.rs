@@ -202,7 +202,7 @@ impl Agent {
             ValidatorEvent::Applying => self.member.on_application_applying(connection),
             ValidatorEvent::Applied => self.member.on_application_applied(now, connection),
             ValidatorEvent::Ready(tenure) => self.member.on_application_ready(connection, tenure),
-            ValidatorEvent::Released => self.member.on_application_released(connection),
+            ValidatorEvent::Released => self.member.on_application_deactivated(connection),
             ValidatorEvent::Proved => {
                 self.member.end_probation(connection);
                 self.register_validators();

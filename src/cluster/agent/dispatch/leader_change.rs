@@ -37,7 +37,7 @@ impl Agent {
             // The first leader that a node hears of may have been elected long ago.
             let is_new = self.ctx.info.last_leader.is_some() || current.1 == own_id;
             self.ctx.info.previous_leader = self.ctx.info.last_leader.replace((current.0, leader));
-            if !self.ctx.peers.is_alone {
+            if !self.ctx.peers.is_standalone {
                 let name = self.ctx.state.member(leader).map(|member| &*member.name);
                 logging::info!(leader = name, term = current.0.0, "a leader was elected");
             }
@@ -52,7 +52,7 @@ impl Agent {
         };
         self.ctx.view_is_stale = true;
         self.session.reset_read_index_requests();
-        self.member.forget_long_entry();
+        self.member.forget_long_entries();
         self.ctx.peers.reset_for_new_leader(&self.ctx.core);
         if current.1.is_some() && current.1 != own_id {
             self.session.forward_all(&mut self.ctx);
@@ -119,12 +119,12 @@ impl Agent {
     /// lead, or no other voter can take over.
     pub fn may_shut_down(&self) -> bool {
         self.member.may_stop(&self.ctx)
-            && !self.ctx.pair.must_yield_before_stop(&self.ctx.core, &self.ctx.peers)
+            && !self.ctx.pair.must_demote_before_stop(&self.ctx.core, &self.ctx.peers)
     }
 
     /// Returns whether the next leader waits to be told that a hook has returned here (PROTOCOL AO3).
     pub fn owes_hook_release(&self) -> bool {
-        !self.ctx.peers.connected().is_empty() && self.member.is_releasing()
+        !self.ctx.peers.connected().is_empty() && self.member.is_deactivating()
     }
 
     /// Returns whether this node gives up its vote before it ends (PROTOCOL P1).
@@ -137,7 +137,7 @@ impl AgentContext {
     /// Elects this node if it is the only member, or the only voter of a pair. An entry that was just
     /// applied may have made it so.
     pub(in crate::agent) fn campaign_if_sole_voter(&mut self) {
-        let is_sole_voter = self.peers.is_alone
+        let is_sole_voter = self.peers.is_standalone
             || self.pair.partner_in_pair(self).is_some() && self.node.is_only_voter();
         let may_lead = self.is_operating() && !self.pair.awaits_partner();
         if is_sole_voter && self.node.leader().is_none() && may_lead {

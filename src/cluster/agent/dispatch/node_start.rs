@@ -113,7 +113,7 @@ impl Agent {
             return;
         }
 
-        self.member.end_unlogged_releases(&mut self.ctx);
+        self.member.reinstate_recovered(&mut self.ctx);
         if let Some(update) = self.member.validator_update(&self.ctx)
             && !self.session.has_pending(RequestContent::updates_validators)
         {
@@ -157,7 +157,7 @@ impl Agent {
     /// Goes on with the start if startup has changed nothing, because no log entry follows then.
     pub(in crate::agent) fn resume_after_startup_load(&mut self) {
         if self.ctx.phase == Phase::Starting
-            && self.ctx.peers.is_alone
+            && self.ctx.peers.is_standalone
             && self.ctx.parameters.datastores.has(Datastore::Startup)
         {
             self.try_become_ready();
@@ -286,7 +286,7 @@ impl Agent {
         if self.ctx.phase != Phase::Starting
             || awaits_rollback
             || self.ctx.state.level < OLDEST
-            || self.ctx.peers.is_alone && self.ctx.head.has_in_flight()
+            || self.ctx.peers.is_standalone && self.ctx.head.has_in_flight()
             || self.session.has_pending(initial)
         {
             return;
@@ -325,7 +325,7 @@ impl AgentContext {
     /// Returns whether this node listens for members, but has neither data nor a cluster.
     pub(in crate::agent) fn is_unfounded(&self) -> bool {
         self.parameters.has_peer_listener
-            && self.peers.is_alone
+            && self.peers.is_standalone
             && self.state.cluster_identity.is_none()
             && self.state.revision == Revision(0)
     }

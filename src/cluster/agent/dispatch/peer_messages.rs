@@ -68,7 +68,12 @@ impl Agent {
         let ctx = &mut self.ctx;
         match message {
             PeerMessage::Consensus { frame, lane, large } => {
-                self.member.on_raft_frame(ctx, from, lane, RaftFrame { bytes: frame, large });
+                self.member.on_raft_frame(
+                    ctx,
+                    from,
+                    lane,
+                    RaftFrame { bytes: frame, long_entries: large },
+                );
             }
             PeerMessage::Hello { boot, last, receiver_acked } => {
                 ctx.peers.log_ends.insert(from, last);
@@ -160,7 +165,7 @@ impl Agent {
             }
             PeerMessage::Working => ctx.node.mark_busy(from),
             PeerMessage::Diverged { index, found } => {
-                self.on_divergence_report(from, DivergenceReport { index, found });
+                self.on_divergence_report(from, DivergenceReport { index, found_digest: found });
             }
             PeerMessage::Resync { index } => self.member.on_resync_allowed(ctx, from, index),
             PeerMessage::StaleDisk => Peers::on_stale_disk_claim(&mut ctx.core, DISK_RESTORED),
@@ -232,7 +237,7 @@ impl Agent {
         // A new leader does not wait for its predecessor, because that would delay every failover.
         // Nor does it wait for a card that has said that it leaves.
         let is_expected = self.ctx.node.leader() != Some(peer)
-            && !self.ctx.pair.partner_yields(&self.ctx.core, &self.ctx.peers);
+            && !self.ctx.pair.must_demote_partner(&self.ctx.core, &self.ctx.peers);
         if self.ctx.peers.connected().contains(&peer) && is_expected {
             self.leader.await_reconnect(&mut self.ctx, peer);
         }

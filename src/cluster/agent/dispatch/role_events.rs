@@ -25,7 +25,7 @@ impl Agent {
         match event {
             RoleEvent::RequestForLeader(txid) => {
                 // An earlier event may have ended the request.
-                if let Some(request) = self.session.open_request(txid) {
+                if let Some(request) = self.session.undecided_request(txid) {
                     self.leader.handle_request(ctx, request);
                 }
             }
@@ -48,7 +48,7 @@ impl Agent {
                 self.member.on_provisional_decided(ctx, outcome)
             }
             RoleEvent::ReleasedLocally => self.on_validators_changed(),
-            RoleEvent::LocalDataChanged => self.member.forget_refusal(ctx),
+            RoleEvent::LocalDataChanged => self.member.forget_revert_reason(ctx),
 
             RoleEvent::Proposed(txid) => self.session.on_logged(ctx, txid),
             RoleEvent::Concluded { txid, term, conclusion } => {

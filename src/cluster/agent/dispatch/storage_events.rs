@@ -45,7 +45,7 @@ impl Agent {
     /// Returns the last applied entry, if this node needs other members to learn that it is committed.
     pub fn applied_in_cluster(&self) -> Option<LogPosition> {
         let (index, term) = (self.ctx.applied, self.ctx.applied_term);
-        (!self.ctx.peers.is_alone).then_some(LogPosition { index, term })
+        (!self.ctx.peers.is_standalone).then_some(LogPosition { index, term })
     }
 
     /// Returns the index of the last entry in the newest snapshot on this node.

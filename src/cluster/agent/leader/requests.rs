@@ -267,7 +267,7 @@ impl LeaderRole {
         let query = self.term_state.reserved_queries.remove(&txid);
         let head_index = ctx.head.last_index();
         let proven = ctx.rules.hold(Rule::ProvenConclusions);
-        if (ctx.peers.is_alone || !proven) && head_index.is_none() {
+        if (ctx.peers.is_standalone || !proven) && head_index.is_none() {
             return self.send_conclusion(ctx, txid, conclusion);
         }
         let after = head_index.unwrap_or(ctx.applied);
@@ -316,7 +316,7 @@ impl LeaderRole {
 
     /// Asks for the read index that waiting conclusions need.
     pub(in crate::agent) fn request_leadership_proof(&mut self, ctx: &mut AgentContext) {
-        if ctx.head.state().is_none() || ctx.peers.is_alone {
+        if ctx.head.state().is_none() || ctx.peers.is_standalone {
             return;
         }
 
@@ -341,7 +341,7 @@ impl LeaderRole {
 
     /// Sends the conclusions that depend on nothing that can be lost any more, in their order.
     pub(in crate::agent) fn release_conclusions(&mut self, ctx: &mut AgentContext) {
-        if ctx.peers.is_alone {
+        if ctx.peers.is_standalone {
             self.term_state.held_conclusions.mark_all_served();
         }
         let applied = ctx.applied;

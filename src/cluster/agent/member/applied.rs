@@ -61,7 +61,7 @@ impl MemberRole {
         ctx: &mut AgentContext,
         position: Position,
         bytes: &[u8],
-        mut read: Option<DecodedEntry>,
+        mut decoded_entry: Option<DecodedEntry>,
     ) -> Option<AppliedEntry> {
         let has_majority_digest = self.majority_digest.is_some();
         let known = ctx.head.take_in_flight(position).or_else(|| ctx.previews.take(position));
@@ -71,8 +71,11 @@ impl MemberRole {
                 (ours.entry, ours.state, ours.applied)
             }
             None => {
-                let result = read.as_mut().and_then(|read| precomputed_result(ctx, read));
-                let entry = read.map_or_else(|| Entry::decode(bytes), |read| Ok(read.entry));
+                let result = decoded_entry
+                    .as_mut()
+                    .and_then(|decoded_entry| precomputed_result(ctx, decoded_entry));
+                let entry = decoded_entry
+                    .map_or_else(|| Entry::decode(bytes), |decoded_entry| Ok(decoded_entry.entry));
                 let entry = match entry {
                     Ok(entry) => entry,
                     Err(error) => {
@@ -102,7 +105,7 @@ impl MemberRole {
             Applied::Void | Applied::Duplicate => {
                 return Some(AppliedEntry { entry, effect: None });
             }
-            Applied::Diverged { expected, found } if ctx.peers.is_alone => {
+            Applied::Diverged { expected, found } if ctx.peers.is_standalone => {
                 let why = format!("it states the digest {expected}, but the data have {found}");
                 stop_at_entry(ctx, position.index, &why);
             }
@@ -114,7 +117,7 @@ impl MemberRole {
                 self.diverge(ctx, position.index, expected, found);
             }
             Applied::Unreadable(reason)
-                if !ctx.peers.is_alone && needs_other_models(ctx, &entry) =>
+                if !ctx.peers.is_standalone && needs_other_models(ctx, &entry) =>
             {
                 self.on_unknown_models(ctx, position.index, &reason);
             }
@@ -122,7 +125,7 @@ impl MemberRole {
                 ctx.halt(unreadable_entry_error(position.index, &reason));
             }
             Applied::Unreadable(reason) => {
-                match (&entry.body, ctx.peers.is_alone || has_majority_digest) {
+                match (&entry.body, ctx.peers.is_standalone || has_majority_digest) {
                     // Digests are cached, so a damaged value can pass the check of the digest.
                     (Body::Decision(decision), false) => {
                         let (expected, found) = (decision.result_digest, decision.base_digest);
@@ -170,8 +173,8 @@ impl MemberRole {
 
 /// Returns the view after a long entry, if it was computed from the same data when the entry
 /// arrived.
-fn precomputed_result(ctx: &mut AgentContext, read: &mut DecodedEntry) -> Option<Tree> {
-    let PrecomputedResult { before, after, index } = read.precomputed.take()?;
+fn precomputed_result(ctx: &mut AgentContext, decoded_entry: &mut DecodedEntry) -> Option<Tree> {
+    let PrecomputedResult { before, after, index } = decoded_entry.precomputed.take()?;
     if ctx.state.running.digest(&ctx.schema) != before {
         return None;
     }

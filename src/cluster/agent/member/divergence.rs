@@ -32,7 +32,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 pub(super) struct Divergence {
     report: DivergenceReport,
     /// The committed entries that are not applied yet, beginning with the one that differs.
-    held: VecDeque<EntryToApply>,
+    held_entries: VecDeque<EntryToApply>,
     /// The time of the next report to the other members.
     next_report_at: Timestamp,
     /// The schema id of this member, if the entry was made under YANG modules that it does not have.
@@ -65,7 +65,7 @@ impl MemberRole {
             found,
             running: ctx.state.view(ctx.parameters.incarnation).clone(),
         });
-        self.hold_entries_from(ctx, DivergenceReport { index, found }, None);
+        self.hold_entries_from(ctx, DivergenceReport { index, found_digest: found }, None);
     }
 
     /// Handles an entry at `index` that was made under YANG modules that this member does not have.
@@ -83,7 +83,11 @@ impl MemberRole {
              If no member has the modules of the entry, start all members with them"
         );
         let found = ctx.state.running.digest(ctx.state.models(&ctx.schema));
-        self.hold_entries_from(ctx, DivergenceReport { index, found }, Some(ctx.schema.schema_id));
+        self.hold_entries_from(
+            ctx,
+            DivergenceReport { index, found_digest: found },
+            Some(ctx.schema.schema_id),
+        );
     }
 
     /// Stops applying entries until a snapshot arrives, or the members agree on which data are right.
@@ -97,7 +101,7 @@ impl MemberRole {
         ctx.role_events.push(RoleEvent::Diverged(report.index));
         self.divergence = Some(Divergence {
             report,
-            held: VecDeque::new(),
+            held_entries: VecDeque::new(),
             next_report_at: ctx.now.monotonic,
             own_schema_id,
             may_resync: false,
@@ -120,7 +124,7 @@ impl MemberRole {
         let received = ReceivedDivergence { report, at: ctx.now.monotonic, is_diverged };
         let previous = ctx.peers.divergence_reports.insert(from, received);
         if previous.is_none_or(|known| known.report != report) {
-            let DivergenceReport { index, found } = report;
+            let DivergenceReport { index, found_digest: found } = report;
             logging::error!(
                 member = %from,
                 %index,
@@ -147,8 +151,11 @@ impl MemberRole {
             self.accepted_divergence = Some((report, ctx.now.monotonic));
             broadcast_report(ctx, report);
         }
-        let decides = ctx.leading_term().is_some() && self.divergence.is_none();
-        if decides && report.index <= ctx.applied && self.is_log_right(ctx, report.index) {
+        let is_active_leader = ctx.leading_term().is_some() && self.divergence.is_none();
+        if is_active_leader
+            && report.index <= ctx.applied
+            && self.is_log_confirmed(ctx, report.index)
+        {
             let message = PeerMessage::Resync { index: report.index };
             ctx.effects.sends.push(ToPeer { to: from, message });
         }
@@ -206,7 +213,7 @@ impl MemberRole {
                     && self.accepted_divergence.is_none_or(|(accepted, _)| accepted != report) =>
             {
                 let found = ctx.state.running.digest(ctx.state.models(&ctx.schema));
-                self.diverge(ctx, report.index, report.found, found);
+                self.diverge(ctx, report.index, report.found_digest, found);
             }
             (Some(_) | None, _) => self.report_divergence(ctx),
         }
@@ -246,10 +253,10 @@ impl MemberRole {
         ctx: &mut AgentContext,
         report: DivergenceReport,
     ) -> Option<VecDeque<EntryToApply>> {
-        let held = self.divergence.take()?.held;
+        let held = self.divergence.take()?.held_entries;
         logging::error!(
             index = %report.index,
-            digest = %report.found,
+            digest = %report.found_digest,
             "digest mismatch, but a majority has the same data: continuing with the data of the \
              majority"
         );
@@ -259,7 +266,7 @@ impl MemberRole {
         // sent yet.
         broadcast_report(ctx, report);
         self.accepted_divergence = Some((report, ctx.now.monotonic));
-        self.majority_digest = Some(report.found);
+        self.majority_digest = Some(report.found_digest);
         Some(held)
     }
 
@@ -299,7 +306,7 @@ impl MemberRole {
 
     /// Returns whether the log is right at `index`: more than half of the voters have the data that
     /// it states, or all voters have reported, and no larger group agrees on other data.
-    fn is_log_right(&self, ctx: &AgentContext, index: LogIndex) -> bool {
+    fn is_log_confirmed(&self, ctx: &AgentContext, index: LogIndex) -> bool {
         let received: BTreeMap<Incarnation, DivergenceReport> = self.all_reports(ctx).collect();
         let reports: BTreeMap<Incarnation, DivergenceReport> = received
             .iter()
@@ -341,7 +348,7 @@ impl MemberRole {
                 {
                     divergence.may_resync = schema_id == own;
                 }
-                divergence.held.push_back(committed.clone());
+                divergence.held_entries.push_back(committed.clone());
                 true
             }
             None => false,
@@ -349,7 +356,10 @@ impl MemberRole {
     }
 }
 
-fn broadcast_report(ctx: &mut AgentContext, DivergenceReport { index, found }: DivergenceReport) {
+fn broadcast_report(
+    ctx: &mut AgentContext,
+    DivergenceReport { index, found_digest: found }: DivergenceReport,
+) {
     for to in ctx.peers.connected().clone() {
         let message = PeerMessage::Diverged { index, found };
         ctx.effects.sends.push(ToPeer { to, message });

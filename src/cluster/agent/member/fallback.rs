@@ -27,7 +27,7 @@ impl MemberRole {
             || !ctx.rules.hold(Rule::NotBefore);
         let (generation, revision) = (pending.generation, pending.base_revision.0);
         let base = pending.base.view(ctx.own_name());
-        let Some(delivered) = &mut self.participants.delivered else { return };
+        let Some(delivered) = &mut self.participants.delivered_config else { return };
         match (ctx.leaderless_since, delivered.omitted_commit) {
             (Some(_), None) if is_due && ctx.rules.hold(Rule::FallsBack) => {
                 logging::warn!(
@@ -58,7 +58,7 @@ impl MemberRole {
 
     /// Returns the pending confirmed commit, if the participants do not use it.
     fn omitted_commit<'a>(&self, ctx: &'a AgentContext) -> Option<&'a ConfirmedCommit> {
-        let without = self.participants.delivered.as_ref()?.omitted_commit?;
+        let without = self.participants.delivered_config.as_ref()?.omitted_commit?;
         ctx.state.confirmed.as_ref().filter(|pending| pending.generation == without)
     }
 

@@ -10,7 +10,7 @@ use quorate_model::base::ids::LogIndex;
 use std::sync::Arc;
 
 /// The longest encoded diff that an item contains.
-const FED_DIFF_BYTES_MAX: usize = 1 << 10;
+const FEED_DIFF_BYTES_MAX: usize = 1 << 10;
 
 /// Adds an item to the feed if the commit history has grown. `cause` is the entry that has led to the
 /// state, with the state before it and its size. It is `None` after a snapshot.
@@ -55,7 +55,7 @@ fn data_change(ctx: &AgentContext, before: &State, body: &Body) -> DataChange {
     }
     // The diff of a cancellation is empty, and that of a view has shared and node-local data.
     let has_diff = |it: &Decision| {
-        (1..=FED_DIFF_BYTES_MAX).contains(&it.diff.len()) && before.running.layout().is_none()
+        (1..=FEED_DIFF_BYTES_MAX).contains(&it.diff.len()) && before.running.layout().is_none()
     };
     DataChange::Edited {
         diff: if let Body::Decision(it) = body {

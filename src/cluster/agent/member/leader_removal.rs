@@ -50,7 +50,7 @@ impl MemberRole {
     }
 
     /// Returns true if this node has been removed, and is waiting until another voter knows of it.
-    pub(in crate::agent) fn is_departing(&self) -> bool {
+    pub(in crate::agent) fn has_held_removal(&self) -> bool {
         !self.held_after_removal.is_empty()
     }
 }

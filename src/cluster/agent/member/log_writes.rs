@@ -20,10 +20,10 @@ use std::collections::VecDeque;
 #[derive(Debug, Default)]
 pub(super) struct LogWrites {
     /// The last write that needs a flush and is not long.
-    last_short: ReadyNumber,
+    last_short_write: ReadyNumber,
     /// True if the next effects can depend on one of these writes.
-    is_awaited: bool,
-    long: Option<ReadyNumber>,
+    must_flush_first: bool,
+    long_write: Option<ReadyNumber>,
     /// The Raft messages that must wait until a write is durable, in order, each with the write's number.
     held_messages: VecDeque<(ReadyNumber, Outgoing)>,
 }
@@ -42,20 +42,20 @@ impl MemberRole {
         self.track_commit_index(ctx.now, &persist.write, contains_commit_index);
 
         let writes = &mut self.writes;
-        writes.is_awaited |= persist.write.reset.is_some() || !ctx.node.has_durable_term();
+        writes.must_flush_first |= persist.write.reset.is_some() || !ctx.node.has_durable_term();
         // This bug, which the simulator injects, is in the order of the effects, so it needs `Flush::First`.
-        writes.is_awaited |= !ctx.rules.hold(Rule::DurableBeforePersisted);
+        writes.must_flush_first |= !ctx.rules.hold(Rule::DurableBeforePersisted);
         if is_long {
-            writes.long = Some(number);
+            writes.long_write = Some(number);
         } else if sync == WaitForSync::Yes {
-            writes.last_short = number;
+            writes.last_short_write = number;
         }
         ctx.effects.persist.push(persist);
 
         let (is_flushed_first, rule) = if is_long {
             (false, Rule::LongWriteBeforeSends)
         } else {
-            (writes.is_awaited, Rule::DurableBeforeSends)
+            (writes.must_flush_first, Rule::DurableBeforeSends)
         };
         writes.held_messages.extend(held_messages.into_iter().map(|message| (number, message)));
         if is_flushed_first || !ctx.rules.hold(rule) {
@@ -68,7 +68,7 @@ impl MemberRole {
     /// Records that all writes up to `number` are durable.
     pub(in crate::agent) fn on_persisted(&mut self, ctx: &mut AgentContext, number: ReadyNumber) {
         ctx.node.persisted(number);
-        self.writes.long.take_if(|long| *long <= number);
+        self.writes.long_write.take_if(|long| *long <= number);
 
         let held_messages = &mut self.writes.held_messages;
         let count = held_messages.partition_point(|(write, _)| ctx.node.is_persisted(*write));
@@ -82,13 +82,13 @@ impl MemberRole {
 
     /// Returns whether a long write is not durable yet.
     pub(in crate::agent) fn has_long_write(&self) -> bool {
-        self.writes.long.is_some()
+        self.writes.long_write.is_some()
     }
 
     /// Returns the number of the long write that is not durable yet.
     #[cfg(test)]
     pub(in crate::agent) fn long_write(&self) -> Option<ReadyNumber> {
-        self.writes.long
+        self.writes.long_write
     }
 
     /// Returns the effects so far. If this member has learned of a new term during a long write, it
@@ -99,7 +99,7 @@ impl MemberRole {
         effects.flush = self.writes.flush_for(ctx, &effects);
 
         if self.has_long_write() && !ctx.node.has_durable_term() {
-            effects.sends.retain(|send| !is_repeated(&send.message));
+            effects.sends.retain(|send| !is_resent_anyway(&send.message));
             ctx.effects.sends = std::mem::take(&mut effects.sends);
         }
         effects
@@ -109,8 +109,8 @@ impl MemberRole {
 impl LogWrites {
     /// Returns how the short writes become durable with these effects.
     fn flush_for(&mut self, ctx: &AgentContext, effects: &Effects) -> Option<Flush> {
-        let is_awaited = std::mem::take(&mut self.is_awaited);
-        if ctx.node.is_persisted(self.last_short) {
+        let must_flush_first = std::mem::take(&mut self.must_flush_first);
+        if ctx.node.is_persisted(self.last_short_write) {
             return None;
         }
 
@@ -120,12 +120,12 @@ impl LogWrites {
             || effects.next_start.is_some()
             || effects.models.is_some()
             || effects.provisional.is_some();
-        if is_awaited || outlasts_agent || effects.persist.iter().any(|write| write.is_long) {
-            return Some(Flush::First(self.last_short));
+        if must_flush_first || outlasts_agent || effects.persist.iter().any(|write| write.is_long) {
+            return Some(Flush::First(self.last_short_write));
         }
 
-        let is_new = effects.persist.iter().any(|write| write.number == self.last_short);
-        is_new.then_some(Flush::Background(self.last_short))
+        let is_new = effects.persist.iter().any(|write| write.number == self.last_short_write);
+        is_new.then_some(Flush::Background(self.last_short_write))
     }
 }
 
@@ -134,7 +134,7 @@ pub(in crate::agent) fn is_long_write(ctx: &AgentContext, write: &LogWrite) -> b
     is_long(write) && ctx.node.has_durable_term()
 }
 
-fn is_repeated(message: &PeerMessage) -> bool {
+fn is_resent_anyway(message: &PeerMessage) -> bool {
     message.is_request() || matches!(message, PeerMessage::Keepalive(_) | PeerMessage::Pair(_))
 }
 

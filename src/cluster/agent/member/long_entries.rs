@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, VecDeque};
 #[derive(Debug, Default)]
 pub(super) struct LongEntries {
     /// The waiting frames of each member. The long entries of the first one are being decoded.
-    arriving: BTreeMap<Incarnation, VecDeque<RaftFrame>>,
+    queued_frames: BTreeMap<Incarnation, VecDeque<RaftFrame>>,
     /// The most recently decoded entries, oldest first.
     ///
     /// Invariant: at most `LONG_ENTRIES_READ_MAX`, and only one if they exceed the share of the
@@ -34,20 +34,20 @@ pub(super) struct LongEntries {
 #[derive(Debug)]
 pub(in crate::agent) struct RaftFrame {
     pub(in crate::agent) bytes: Vec<u8>,
-    pub(in crate::agent) large: Vec<EntryPayload>,
+    pub(in crate::agent) long_entries: Vec<EntryPayload>,
 }
 
 impl RaftFrame {
     fn len(&self) -> usize {
-        let large = self.large.iter().map(|payload| payload.len());
+        let large = self.long_entries.iter().map(|payload| payload.len());
         large.fold(self.bytes.len(), usize::saturating_add)
     }
 
     /// Replaces duplicates of long entries that are already queued by shared references. The frame
     /// itself stays, because Raft may accept it where it rejects the earlier one.
     fn share_entries_of(&mut self, waiting: &VecDeque<Self>) {
-        for payload in &mut self.large {
-            let mut known = waiting.iter().flat_map(|frame| &frame.large);
+        for payload in &mut self.long_entries {
+            let mut known = waiting.iter().flat_map(|frame| &frame.long_entries);
             if let Some(same) = known.find(|known| *known == payload) {
                 *payload = same.clone();
             }
@@ -82,7 +82,7 @@ impl LongEntries {
 
     #[cfg(test)]
     pub(super) fn waiting_bytes(&self) -> usize {
-        self.arriving.values().flatten().map(RaftFrame::len).sum()
+        self.queued_frames.values().flatten().map(RaftFrame::len).sum()
     }
 }
 
@@ -90,15 +90,15 @@ impl MemberRole {
     /// Returns the waiting frames of each member, as their own bytes and their long entries.
     #[cfg(any(test, feature = "sim"))]
     pub(in crate::agent) fn waiting_frames(&self) -> Vec<Vec<(usize, &[EntryPayload])>> {
-        let queues = self.long_entries.arriving.values();
+        let queues = self.long_entries.queued_frames.values();
         queues
-            .map(|frames| frames.iter().map(|it| (it.bytes.len(), &*it.large)).collect())
+            .map(|frames| frames.iter().map(|it| (it.bytes.len(), &*it.long_entries)).collect())
             .collect()
     }
 
     /// Returns whether a long entry from this member is being decoded.
     pub(in crate::agent) fn is_decoding_from(&self, member: Incarnation) -> bool {
-        self.long_entries.arriving.contains_key(&member)
+        self.long_entries.queued_frames.contains_key(&member)
     }
 
     /// Handles a Raft frame, now or after the long entries before it are decoded.
@@ -109,11 +109,11 @@ impl MemberRole {
         lane: Lane,
         mut frame: RaftFrame,
     ) {
-        let waits = self.long_entries.arriving.contains_key(&from);
-        if frame.large.is_empty() && (!waits || lane == Lane::Urgent) {
-            return self.step_raft(ctx, from, &frame.bytes, frame.large);
+        let waits = self.long_entries.queued_frames.contains_key(&from);
+        if frame.long_entries.is_empty() && (!waits || lane == Lane::Urgent) {
+            return self.step_raft(ctx, from, &frame.bytes, frame.long_entries);
         }
-        let frames = self.long_entries.arriving.entry(from).or_default();
+        let frames = self.long_entries.queued_frames.entry(from).or_default();
         let waiting = frames.iter().map(RaftFrame::len).fold(frame.len(), usize::saturating_add);
         if waits && waiting > waiting_bytes_max(ctx) {
             return logging::debug!(%from, "dropped a message that came too fast");
@@ -130,19 +130,19 @@ impl MemberRole {
 
     /// Handles the waiting frames of a member up to the next long entry.
     fn process_waiting_frames(&mut self, ctx: &mut AgentContext, from: Incarnation) {
-        while let Some(frames) = self.long_entries.arriving.get_mut(&from)
+        while let Some(frames) = self.long_entries.queued_frames.get_mut(&from)
             && let Some(first) = frames.front()
         {
             // The leader may send an entry again before it knows that it has arrived.
-            if !first.large.is_empty() && !ctx.node.has_entries_of(&first.bytes) {
-                let payloads = first.large.clone();
+            if !first.long_entries.is_empty() && !ctx.node.has_entries_of(&first.bytes) {
+                let payloads = first.long_entries.clone();
                 return decode_in_background(ctx, from, payloads);
             }
-            if let Some(RaftFrame { bytes, large }) = frames.pop_front() {
+            if let Some(RaftFrame { bytes, long_entries: large }) = frames.pop_front() {
                 self.step_raft(ctx, from, &bytes, large);
             }
         }
-        self.long_entries.arriving.remove(&from);
+        self.long_entries.queued_frames.remove(&from);
     }
 
     /// Handles a frame whose long entries are decoded.
@@ -152,8 +152,9 @@ impl MemberRole {
         from: Incarnation,
         outcome: Outcome,
     ) {
-        let frames = self.long_entries.arriving.get_mut(&from);
-        let Some(RaftFrame { bytes, large }) = frames.and_then(VecDeque::pop_front) else {
+        let frames = self.long_entries.queued_frames.get_mut(&from);
+        let Some(RaftFrame { bytes, long_entries: large }) = frames.and_then(VecDeque::pop_front)
+        else {
             return;
         };
         match outcome {

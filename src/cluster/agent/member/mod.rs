@@ -116,7 +116,7 @@ impl MemberRole {
         self.incoming_snapshot = Some(snapshot);
     }
 
-    pub(super) fn forget_long_entry(&mut self) {
+    pub(super) fn forget_long_entries(&mut self) {
         self.long_entries.forget();
     }
 
@@ -159,13 +159,13 @@ impl MemberRole {
 
     /// Returns the applications for whose verdict a change waits, each with its oldest call.
     pub(super) fn awaited_applications(&self) -> impl Iterator<Item = (&str, CallId)> {
-        self.participants.applications.awaited()
+        self.participants.applications.awaited_calls()
     }
 
     /// Returns whether readers may see the data of this node, under a read lease or with a read
     /// index.
     pub(in crate::agent) fn may_answer_reads(&self) -> bool {
-        self.divergence.is_none() && !self.is_departing()
+        self.divergence.is_none() && !self.has_held_removal()
     }
 
     /// Returns whether the participants use a change that is not in the log.
@@ -175,7 +175,7 @@ impl MemberRole {
 
     /// Returns whether the participants have received a configuration in this boot.
     pub(super) fn has_delivered(&self) -> bool {
-        self.participants.delivered.is_some()
+        self.participants.delivered_config.is_some()
     }
 
     /// Returns a long entry that was decoded when it arrived, or else decodes it without a copy.

@@ -47,12 +47,12 @@ struct MovingAverage {
     /// `SMOOTHING_DIVISOR` times the average.
     sum: u64,
     /// True if the average was over its limit, and has not been down to half of the limit since.
-    is_over: bool,
+    is_over_limit: bool,
 }
 
 impl MovingAverage {
     fn new(limit: u64) -> Self {
-        Self { limit, sum: 0, is_over: false }
+        Self { limit, sum: 0, is_over_limit: false }
     }
 
     fn add(&mut self, measured: u64) {
@@ -60,7 +60,7 @@ impl MovingAverage {
         let forgotten = self.sum.div_ceil(SMOOTHING_DIVISOR);
         self.sum = self.sum.saturating_sub(forgotten).saturating_add(measured);
         let average = self.sum / SMOOTHING_DIVISOR;
-        self.is_over = average > if self.is_over { self.limit / 2 } else { self.limit };
+        self.is_over_limit = average > if self.is_over_limit { self.limit / 2 } else { self.limit };
     }
 }
 
@@ -95,7 +95,7 @@ impl Overload {
     }
 
     /// Records the lateness of a wake-up, and returns whether many have been late recently.
-    fn is_throttled(&mut self, now: Timestamp, late_ms: u64) -> bool {
+    fn record_wake_up(&mut self, now: Timestamp, late_ms: u64) -> bool {
         self.late_wake_ups = self.late_wake_ups << 1 | u32::from(late_ms >= SLOW_THREAD_MS / 2);
         if self.late_wake_ups.count_ones() >= u32::BITS / 4 {
             self.throttled_until = now.plus_ms(THROTTLED_HOLD_MS);
@@ -131,14 +131,14 @@ impl MemberRole {
             }
             Measurement::Lateness(ms) => {
                 self.overload.thread.add(ms);
-                let is_throttled = self.overload.is_throttled(ctx.now.monotonic, ms);
+                let is_throttled = self.overload.record_wake_up(ctx.now.monotonic, ms);
                 // The other members are probably just as late, and an election would not help.
                 ctx.node.stretch_timeouts(if is_throttled { THROTTLED_ELECTION_TICKS } else { 0 });
             }
         }
         ctx.view_is_stale |= self.slowness() != slowness;
         match self.overload_reason(ctx) {
-            _ if ctx.peers.is_alone => {}
+            _ if ctx.peers.is_standalone => {}
             Some(why) if !was_overloaded => {
                 logging::warn!("this node is {why}, so it should not lead now")
             }
@@ -150,7 +150,7 @@ impl MemberRole {
     /// Returns which parts of this node are too slow.
     pub(in crate::agent) fn slowness(&self) -> Slowness {
         let Overload { disk, thread, .. } = &self.overload;
-        Slowness { is_disk_slow: disk.is_over, is_thread_slow: thread.is_over }
+        Slowness { is_disk_slow: disk.is_over_limit, is_thread_slow: thread.is_over_limit }
     }
 
     /// Records that the process is shutting down. From now on, this node should not lead.
@@ -163,7 +163,7 @@ impl MemberRole {
     /// Returns whether the process can stop without a transfer of leadership: this node does not
     /// lead, or no other voter can take over.
     pub(in crate::agent) fn may_stop(&self, ctx: &AgentContext) -> bool {
-        ctx.peers.is_alone || !ctx.node.is_leader() || self.overload.has_no_successor
+        ctx.peers.is_standalone || !ctx.node.is_leader() || self.overload.has_no_successor
     }
 
     /// Returns whether this node should not lead.
@@ -182,11 +182,11 @@ impl MemberRole {
             Some("without the virtual addresses")
         } else if ctx.free_space.is_full() {
             Some("out of disk space")
-        } else if ctx.pair.yield_reason(ctx, &ctx.peers).is_some() {
+        } else if ctx.pair.demotion_reason(ctx, &ctx.peers).is_some() {
             Some("about to give up its vote")
-        } else if self.overload.disk.is_over {
+        } else if self.overload.disk.is_over_limit {
             Some("slow to write to its disk")
-        } else if self.overload.thread.is_over {
+        } else if self.overload.thread.is_over_limit {
             Some("slow: its thread gets too little processor time")
         } else {
             None
@@ -201,16 +201,17 @@ impl MemberRole {
         // A new leader assumes that all members are fit, until their keepalives arrive or are overdue.
         let misses_addresses =
             ctx.peers.vip_problem(ctx).is_some() || ctx.peers.has_no_addresses(ctx);
-        let least_ms = if misses_addresses { 3 * KEEPALIVE_MS } else { LEAD_AT_LEAST_MS };
+        let lead_min_ms = if misses_addresses { 3 * KEEPALIVE_MS } else { LEAD_AT_LEAST_MS };
         let partner = ctx.pair.successor(ctx, &ctx.peers);
         let is_urgent = self.overload.is_stopping || partner.is_some();
-        let is_new = led_ms < least_ms && !is_urgent && ctx.parameters.may_lead;
+        let is_new = led_ms < lead_min_ms && !is_urgent && ctx.parameters.may_lead;
         // A long evaluation slows any throttled member down, and a successor would have to restart it.
-        let is_at_work = ctx.now.monotonic < self.overload.throttled_until
+        let is_evaluating = ctx.now.monotonic < self.overload.throttled_until
             && ctx.evaluations.purposes().next().is_some()
             && !is_urgent;
-        let idle = ctx.peers.is_alone || !self.is_overloaded(ctx) || is_new || is_at_work;
-        if idle
+        let keeps_leading =
+            ctx.peers.is_standalone || !self.is_overloaded(ctx) || is_new || is_evaluating;
+        if keeps_leading
             || ctx.node.transferring_to().is_some()
             || ctx.pair.awaits_successor(ctx, &ctx.peers)
         {
@@ -224,8 +225,9 @@ impl MemberRole {
             ctx.node.step_down();
             return true;
         }
-        let is_fit =
-            |voter| ctx.peers.is_fit_now(ctx, voter) && !ctx.pair.partner_yields(ctx, &ctx.peers);
+        let is_fit = |voter| {
+            ctx.peers.is_fit_now(ctx, voter) && !ctx.pair.must_demote_partner(ctx, &ctx.peers)
+        };
         let best = ctx
             .peers
             .best_voter(ctx, is_fit)
@@ -254,7 +256,7 @@ impl MemberRole {
         MemberCondition {
             has_long_write: self.has_long_write(),
             is_overloaded: self.is_overloaded(ctx),
-            is_slow: self.overload.disk.is_over || self.overload.thread.is_over,
+            is_slow: self.overload.disk.is_over_limit || self.overload.thread.is_over_limit,
             may_answer_reads: self.may_answer_reads(),
             is_application_missing: self.is_application_missing(),
         }

@@ -86,7 +86,7 @@ impl MemberRole {
         let position = Position { index, term: logged.term };
         let entry = Entry::decode(&logged.data).ok()?;
         let result = self.validated_result(ctx, &entry.body);
-        let knowledge = ApplyContext {
+        let apply_ctx = ApplyContext {
             schema: &ctx.schema,
             result: result.as_ref(),
             majority_digest: None,
@@ -98,7 +98,7 @@ impl MemberRole {
             return None;
         }
 
-        let (state, applied) = apply(before, position, &entry, knowledge);
+        let (state, applied) = apply(before, position, &entry, apply_ctx);
         let is_applied = matches!(applied, Applied::Done(_) | Applied::Void | Applied::Duplicate);
         let is_usable = is_applied
             && !changes_timer(ctx, before, &state)

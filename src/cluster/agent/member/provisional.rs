@@ -43,7 +43,7 @@ const CHANGED_BY_OTHERS: &str = "the cluster has changed these data in the meant
 pub(super) struct LocalData {
     provisional: Option<ProvisionalChange>,
     /// The reason why the last provisional change was reverted.
-    refusal: Option<String>,
+    revert_reason: Option<String>,
     validity: Validity,
     /// Nothing is proposed or checked again before this time.
     not_before: Timestamp,
@@ -113,10 +113,10 @@ impl MemberRole {
     /// Restores the provisional change of an earlier boot.
     pub(in crate::agent) fn load_provisional(&mut self, ctx: &mut AgentContext) {
         let bytes = std::mem::take(&mut ctx.parameters.provisional);
-        let (lineage, user, before_after, back_to) = match ProvisionalRecord::decode(&bytes) {
+        let (lineage, user, before_after, fallback_to) = match ProvisionalRecord::decode(&bytes) {
             _ if bytes.is_empty() => return,
             ProvisionalRecord::Reverted(reason) => {
-                return self.local_data.refusal = Some(reason);
+                return self.local_data.revert_reason = Some(reason);
             }
             ProvisionalRecord::InUse { lineage, user, before_after } => {
                 (lineage, user, before_after, None)
@@ -147,7 +147,7 @@ impl MemberRole {
                 self.local_data.provisional = Some(ProvisionalChange {
                     user,
                     change,
-                    fallback_revision: back_to,
+                    fallback_revision: fallback_to,
                     proposal: ProposalState::Due,
                 });
             }
@@ -170,13 +170,13 @@ impl MemberRole {
 
     /// Returns the status of this member's node-local data, for operators.
     pub(in crate::agent) fn local_data_state(&self, ctx: &AgentContext) -> OwnDataState {
-        let LocalData { provisional, refusal, validity, .. } = &self.local_data;
+        let LocalData { provisional, revert_reason: refusal, validity, .. } = &self.local_data;
         let invalid = validity.error.clone().filter(|_| !is_own_view_valid(ctx));
-        let back_to =
+        let fallback_to =
             provisional.as_ref().and_then(|it| it.fallback_revision).map(|revision| revision.0);
         OwnDataState {
             is_provisional: provisional.is_some(),
-            back_to,
+            back_to: fallback_to,
             refusal: refusal.clone(),
             invalid,
         }
@@ -239,7 +239,7 @@ impl MemberRole {
         ctx: &mut AgentContext,
         from: RequestSender,
         subject: EvaluationKind,
-        back_to: Option<Revision>,
+        fallback_to: Option<Revision>,
     ) {
         let mut views = ChangeView::new(&ctx.state, ctx.own_name());
         views.running = views.running.with_view(
@@ -249,10 +249,10 @@ impl MemberRole {
         );
         let evaluation = ctx.evaluation_on(ctx.state.revision, views, subject);
         match evaluation.run(&Steps::only(ctx.parameters.inline_steps_max)) {
-            Ok(outcome) => self.on_provisional_evaluated(ctx, from, back_to, outcome),
+            Ok(outcome) => self.on_provisional_evaluated(ctx, from, fallback_to, outcome),
             Err(Stopped) => {
                 ctx.evaluate_in_background(
-                    EvaluationPurpose::Provisional { from, fallback_to: back_to },
+                    EvaluationPurpose::Provisional { from, fallback_to },
                     evaluation,
                 );
             }
@@ -264,14 +264,14 @@ impl MemberRole {
         &mut self,
         ctx: &mut AgentContext,
         RequestSender { reply, session }: RequestSender,
-        back_to: Option<Revision>,
+        fallback_to: Option<Revision>,
         outcome: Outcome,
     ) {
         let answer = match outcome {
             Outcome::Change(it)
                 if ctx.leaderless_since.is_some() && it.before == self.effective_running(ctx) =>
             {
-                self.adopt_provisional(ctx, session, back_to, &it)
+                self.adopt_provisional(ctx, session, fallback_to, &it)
             }
             Outcome::Errors(errors) => Answer::Errors(errors),
             Outcome::Change(_)
@@ -289,7 +289,7 @@ impl MemberRole {
         &mut self,
         ctx: &mut AgentContext,
         session: SessionKey,
-        back_to: Option<Revision>,
+        fallback_to: Option<Revision>,
         evaluated: &EvaluatedChange,
     ) -> Answer {
         let EvaluatedChange { before, after, views, .. } = evaluated;
@@ -298,8 +298,8 @@ impl MemberRole {
             return Answer::Ok;
         }
         let earlier = self.local_data.provisional.as_ref();
-        let back_to = back_to.or(earlier.and_then(|it| it.fallback_revision));
-        let scoped = |view: Tree| match back_to {
+        let fallback_to = fallback_to.or(earlier.and_then(|it| it.fallback_revision));
+        let scoped = |view: Tree| match fallback_to {
             Some(_) => view,
             None => views
                 .running
@@ -318,7 +318,7 @@ impl MemberRole {
         let provisional = ProvisionalChange {
             user: ctx.origin.user(session.id),
             change,
-            fallback_revision: back_to,
+            fallback_revision: fallback_to,
             proposal,
         };
         if !store_record(ctx, &to_record(ctx, &provisional)) {
@@ -327,10 +327,10 @@ impl MemberRole {
         let user = provisional.user.to_string();
         logging::warn!(
             user,
-            back_to = back_to.map(|revision| revision.0),
+            back_to = fallback_to.map(|revision| revision.0),
             "configuration changed provisionally: the change is proposed when there is a leader"
         );
-        (self.local_data.provisional, self.local_data.refusal) = (Some(provisional), None);
+        (self.local_data.provisional, self.local_data.revert_reason) = (Some(provisional), None);
         ctx.view_is_stale = true;
         let (before, after, origin) = (before.clone(), after.clone(), views.member.clone());
         self.notify_unlogged_change(
@@ -413,7 +413,7 @@ impl MemberRole {
 
     fn propose_provisional(&mut self, ctx: &mut AgentContext) {
         let view = ctx.own_view();
-        let Some(ProvisionalChange { user, change, fallback_revision: back_to, proposal }) =
+        let Some(ProvisionalChange { user, change, fallback_revision: fallback_to, proposal }) =
             &mut self.local_data.provisional
         else {
             unreachable!("there is a provisional change")
@@ -422,7 +422,8 @@ impl MemberRole {
             return self.end_provisional(ctx, Some(CHANGED_BY_OTHERS.to_owned()));
         };
         // An earlier boot may have proposed it already.
-        if *candidate.tree() == view || back_to.is_some() && !ctx.rules.hold(Rule::AsksForRollback)
+        if *candidate.tree() == view
+            || fallback_to.is_some() && !ctx.rules.hold(Rule::AsksForRollback)
         {
             return self.end_provisional(ctx, None);
         }
@@ -444,7 +445,7 @@ impl MemberRole {
             RequestContent::from_change(change),
         );
         new_request.identity.user = user.clone();
-        new_request.comment = Some(match back_to {
+        new_request.comment = Some(match fallback_to {
             Some(revision) => format!("rollback to revision {revision}, made without a leader"),
             None => "provisional change, made without a leader".to_owned(),
         });
@@ -500,8 +501,8 @@ impl MemberRole {
     }
 
     /// Forgets why a provisional change was reverted, because a session has changed the same data since.
-    pub(in crate::agent) fn forget_refusal(&mut self, ctx: &mut AgentContext) {
-        if self.local_data.refusal.is_some() {
+    pub(in crate::agent) fn forget_revert_reason(&mut self, ctx: &mut AgentContext) {
+        if self.local_data.revert_reason.is_some() {
             self.end_provisional(ctx, None);
         }
     }
@@ -515,7 +516,7 @@ impl MemberRole {
             logging::error!("the provisional change is taken back: see `quorate cluster status`");
             store_record(ctx, &ProvisionalRecord::Reverted(reason.clone()));
         }
-        (self.local_data.provisional, self.local_data.refusal) = (None, refusal);
+        (self.local_data.provisional, self.local_data.revert_reason) = (None, refusal);
         ctx.view_is_stale = true;
         if before != after && ctx.rules.hold(Rule::ProvisionalEnds) {
             let (user, origin) = Default::default();

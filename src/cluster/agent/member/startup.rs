@@ -30,14 +30,14 @@ const START_TIMEOUT_MS: u64 = PARTICIPANT_START_TIMEOUT_S * 1000;
 
 /// The configuration that the participants have received.
 pub(in crate::agent) struct DeliveredConfig {
-    at: Timestamp,
+    delivered_at: Timestamp,
     /// The configuration that the participants use, or will use when they have processed all calls.
     pub(in crate::agent) tree: Tree,
     /// The `generation` of the pending confirmed commit, if `tree` leaves this commit out, because
     /// the member cannot know whether it was confirmed.
     pub(super) omitted_commit: Option<LogIndex>,
     /// The participants that have not processed the full configuration yet.
-    starting: BTreeMap<CallId, ParticipantId>,
+    starting_participants: BTreeMap<CallId, ParticipantId>,
 }
 
 impl DeliveredConfig {
@@ -49,7 +49,7 @@ impl DeliveredConfig {
 
     /// Returns whether the participant has processed the full configuration.
     pub(super) fn has_started(&self, participant: ParticipantId) -> bool {
-        !self.starting.values().any(|starting| *starting == participant)
+        !self.starting_participants.values().any(|starting| *starting == participant)
     }
 }
 
@@ -77,8 +77,12 @@ impl MemberRole {
         // Nothing waits for applications, so this call needs no id of its own.
         let call = Hook::Start { id: CallId(0), revision, tree: tree.clone(), stale };
         ctx.effects.hooks.push(HookCall { participant: ParticipantId::APPLICATIONS, call });
-        self.participants.delivered =
-            Some(DeliveredConfig { at: ctx.now.monotonic, tree, omitted_commit, starting });
+        self.participants.delivered_config = Some(DeliveredConfig {
+            delivered_at: ctx.now.monotonic,
+            tree,
+            omitted_commit,
+            starting_participants: starting,
+        });
         ctx.origin.are_participants_known = false;
         ctx.role_events.push(RoleEvent::ParticipantsChanged);
     }
@@ -91,7 +95,7 @@ impl MemberRole {
         ctx: &mut AgentContext,
         has_other_data: bool,
     ) {
-        let Some(delivered) = &self.participants.delivered else { return };
+        let Some(delivered) = &self.participants.delivered_config else { return };
         let pending = ctx.state.confirmed.as_ref().map(|pending| pending.generation);
         let is_decided = delivered.omitted_commit.is_some() && delivered.omitted_commit != pending;
         if is_decided || delivered.omitted_commit.is_none() && has_other_data {
@@ -105,8 +109,8 @@ impl MemberRole {
         ctx: &mut AgentContext,
         call: CallId,
     ) {
-        let delivered = self.participants.delivered.as_mut();
-        if delivered.and_then(|delivered| delivered.starting.remove(&call)).is_some() {
+        let delivered = self.participants.delivered_config.as_mut();
+        if delivered.and_then(|delivered| delivered.starting_participants.remove(&call)).is_some() {
             ctx.role_events.push(RoleEvent::ParticipantsChanged);
         }
     }
@@ -127,7 +131,7 @@ impl MemberRole {
             return;
         }
         let starts_without_leader = starts_without_leader(ctx);
-        if self.participants.delivered.is_none() && starts_without_leader {
+        if self.participants.delivered_config.is_none() && starts_without_leader {
             let revision = ctx.state.revision.0;
             logging::warn!(
                 revision,
@@ -136,10 +140,10 @@ impl MemberRole {
             );
             self.start_participants(ctx);
         }
-        let Some(delivered) = &self.participants.delivered else { return };
-        let is_late = ctx.now.monotonic.ms_since(delivered.at) >= START_TIMEOUT_MS;
+        let Some(delivered) = &self.participants.delivered_config else { return };
+        let is_late = ctx.now.monotonic.ms_since(delivered.delivered_at) >= START_TIMEOUT_MS;
         let is_up = starts_without_leader || ctx.phase == Phase::Ready;
-        let has_started = delivered.starting.is_empty()
+        let has_started = delivered.starting_participants.is_empty()
             && (starts_without_leader || ctx.origin.are_participants_known);
         let may_open = is_up && (has_started || is_late);
         if !may_open || ctx.parameters.seeds.awaits_other_seeds(&ctx.state, &ctx.node.conf_state())
@@ -155,7 +159,7 @@ impl MemberRole {
         ) {
             return;
         }
-        for participant in delivered.starting.values() {
+        for participant in delivered.starting_participants.values() {
             let name = self.participants.name_of_linked(*participant);
             logging::error!(
                 participant = name,
@@ -177,11 +181,11 @@ impl MemberRole {
     }
 
     /// Returns when NETCONF opens even if participants have not started.
-    pub(in crate::agent) fn opening_due(&self, ctx: &AgentContext) -> Option<Timestamp> {
-        let delivered = self.participants.delivered.as_ref().filter(|_| !ctx.is_serving)?;
+    pub(in crate::agent) fn netconf_open_due(&self, ctx: &AgentContext) -> Option<Timestamp> {
+        let delivered = self.participants.delivered_config.as_ref().filter(|_| !ctx.is_serving)?;
         let awaits_seeds =
             ctx.parameters.seeds.awaits_other_seeds(&ctx.state, &ctx.node.conf_state());
-        (!awaits_seeds).then(|| delivered.at.plus_ms(START_TIMEOUT_MS))
+        (!awaits_seeds).then(|| delivered.delivered_at.plus_ms(START_TIMEOUT_MS))
     }
 }
 

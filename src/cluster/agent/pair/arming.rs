@@ -1,7 +1,7 @@
 //! Decides whether a card may fence its partner (PROTOCOL P2, P7).
 
 use crate::agent::core::Core;
-use crate::agent::pair::Pairing;
+use crate::agent::pair::PairController;
 use crate::agent::peers::Peers;
 use crate::limits::SWITCH_SILENCE_MS;
 use crate::raft::MembershipChange;
@@ -30,7 +30,7 @@ pub(crate) struct KeptArming {
     ended_at: Timestamp,
 }
 
-impl Pairing {
+impl PairController {
     pub(in crate::agent) fn disarm(&mut self) {
         self.arming = Arming::Disarmed;
     }
@@ -55,19 +55,19 @@ impl Pairing {
     }
 
     /// Arms a leader that is the only voter. It stays armed when it gives its partner a vote (P2).
-    pub(in crate::agent) fn arm_if_alone(&mut self, core: &Core) {
-        if Self::leads_alone(core) {
+    pub(in crate::agent) fn arm_if_only_voter(&mut self, core: &Core) {
+        if Self::leads_as_only_voter(core) {
             self.arming = Arming::Armed;
         }
     }
 
     /// Returns whether this card fences after the usual silence (P2).
     pub(in crate::agent) fn is_armed(&self, core: &Core) -> bool {
-        self.arming == Arming::Armed && self.may_go_alone(core)
+        self.arming == Arming::Armed && self.may_become_only_voter(core)
     }
 
     /// Returns whether this card may continue alone after a fence (P2).
-    pub(super) fn may_go_alone(&self, core: &Core) -> bool {
+    pub(super) fn may_become_only_voter(&self, core: &Core) -> bool {
         let Some(partner) = self.partner_in_pair(core) else { return false };
         let is_disarmed = self.arming == Arming::Disarmed;
         if is_disarmed || !core.is_operating() || core.node.pending_snapshot().is_some() {
@@ -91,7 +91,8 @@ impl Pairing {
 
     /// Extends the timeout of this card before and after the start with new models (P7).
     pub(super) fn track_model_switch(&mut self, core: &mut Core) {
-        let is_announced = self.reports.last_card().is_some_and(|card| card.is_switching_models);
+        let is_announced =
+            self.reports.last_partner_state().is_some_and(|card| card.is_switching_models);
         let is_near = is_announced || core.switchover.is_ordered();
         if is_near && self.arming == Arming::Armed && core.rules.hold(Rule::SwitchIsAwaited) {
             self.arming = Arming::Switching { extra_timeout_ms: SWITCH_SILENCE_MS };
@@ -121,12 +122,12 @@ impl Pairing {
     pub(in crate::agent) fn awaits_arming(&self, core: &Core, peers: &Peers) -> bool {
         let is_connected =
             self.partner_in_pair(core).is_some_and(|partner| peers.reaches(core, partner));
-        is_connected && !self.partner_card(core, peers).is_some_and(|card| card.is_armed)
+        is_connected && !self.partner_state(core, peers).is_some_and(|card| card.is_armed)
     }
 
     /// Returns whether a switch of models must wait, because the partner would fence this card (P7).
     pub(in crate::agent) fn partner_would_fence(&self, core: &Core, peers: &Peers) -> bool {
-        self.partner_card(core, peers).is_some_and(|card| card.is_armed)
+        self.partner_state(core, peers).is_some_and(|card| card.is_armed)
             && core.rules.hold(Rule::SwitchIsAwaited)
     }
 }

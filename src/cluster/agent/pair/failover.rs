@@ -1,7 +1,7 @@
 //! A card fences its silent partner, and continues alone (PROTOCOL P3, P4).
 
 use crate::agent::core::Core;
-use crate::agent::pair::Pairing;
+use crate::agent::pair::PairController;
 use crate::agent::peers::{MemberCondition, Peers};
 use crate::limits::{
     FENCE_PAUSE_MS, FENCE_PAUSE_MS_MAX, PAIR_REPORT_MS, SLOW_FLUSH_PERCENT, TICKS_AT_ONCE,
@@ -17,7 +17,7 @@ use quorate_model::base::time::Timestamp;
 use smol_str::SmolStr;
 
 /// The most silence that one poll can add. After a pause, a card must first read what has arrived.
-const SILENCE_AT_ONCE_MS: u64 = TICKS_AT_ONCE * TICK_MS;
+const SILENCE_PER_POLL_MS_MAX: u64 = TICKS_AT_ONCE * TICK_MS;
 
 /// The progress of a failover, from the partner's last message until this card is the only voter.
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ pub(super) struct Failover {
     polled_at: Timestamp,
     silent_ms: u64,
     /// The failures of the fence since the last message of the partner.
-    failures: u32,
+    failure_count: u32,
     retry_at: Timestamp,
     /// The boot of the partner that has ended, until the log gets its `NodeDown`.
     pub(super) ended_boot: Option<(Incarnation, u64)>,
@@ -49,7 +49,7 @@ impl Failover {
     pub(super) fn reset_silence(&mut self, now: Timestamp) {
         self.polled_at = now;
         self.silent_ms = 0;
-        self.failures = 0;
+        self.failure_count = 0;
         self.end_pause();
     }
 
@@ -62,18 +62,18 @@ impl Failover {
     }
 
     /// Backs off after a failed fence, and listens to the partner again.
-    fn pause(&mut self, now: Timestamp, began: Timestamp) {
-        let pause_ms = (FENCE_PAUSE_MS << self.failures.min(16)).min(FENCE_PAUSE_MS_MAX);
+    fn pause(&mut self, now: Timestamp, started_at: Timestamp) {
+        let pause_ms = (FENCE_PAUSE_MS << self.failure_count.min(16)).min(FENCE_PAUSE_MS_MAX);
 
         // If both fences hang, the cards must listen for longer than they were muted, or they could
         // alternate and never hear each other.
-        self.retry_at = now.plus_ms(pause_ms.saturating_add(now.ms_since(began)));
-        self.failures = self.failures.saturating_add(1);
+        self.retry_at = now.plus_ms(pause_ms.saturating_add(now.ms_since(started_at)));
+        self.failure_count = self.failure_count.saturating_add(1);
         self.stage = FailoverStage::Watching;
     }
 }
 
-impl Pairing {
+impl PairController {
     /// Returns whether this card exchanges nothing with its partner. Otherwise, the partner could
     /// start again and be armed before the result of the fence arrives.
     pub(in crate::agent) fn is_muted(&self, core: &Core) -> bool {
@@ -84,7 +84,10 @@ impl Pairing {
     pub(in crate::agent) fn expects_failover(&self, core: &Core) -> bool {
         let failover = &self.failover;
         let has_fence = matches!(self.fence.health(), FenceHealth::Ready | FenceHealth::Failed);
-        self.may_go_alone(core) && Self::is_healthy(core) && has_fence && failover.failures == 0
+        self.may_become_only_voter(core)
+            && Self::is_healthy(core)
+            && has_fence
+            && failover.failure_count == 0
     }
 
     /// Returns whether no fence is running or imminent.
@@ -116,24 +119,25 @@ impl Pairing {
         &mut self,
         core: &mut Core,
         peers: &mut Peers,
-        own: MemberCondition,
+        condition: MemberCondition,
     ) {
         let now = core.now.monotonic;
         let failover = &mut self.failover;
         let passed_ms = now.ms_since(std::mem::replace(&mut failover.polled_at, now));
 
         // Raft is paused during a long write.
-        if own.has_long_write {
+        if condition.has_long_write {
             return;
         }
-        failover.silent_ms = failover.silent_ms.saturating_add(passed_ms.min(SILENCE_AT_ONCE_MS));
+        failover.silent_ms =
+            failover.silent_ms.saturating_add(passed_ms.min(SILENCE_PER_POLL_MS_MAX));
 
         match failover.stage {
             FailoverStage::Watching => {
                 self.lead_until_fence(core);
                 self.fence_when_due(core, peers);
             }
-            FailoverStage::Fencing(began) => self.await_fence(core, peers, began),
+            FailoverStage::Fencing(started_at) => self.await_fence(core, peers, started_at),
             FailoverStage::Fenced => self.become_only_voter(core, peers),
             FailoverStage::Applying(_) => self.finish_failover(core),
         }
@@ -167,7 +171,7 @@ impl Pairing {
             return;
         }
 
-        if self.may_go_alone(core) && Self::is_healthy(core) && self.fence.can_run() {
+        if self.may_become_only_voter(core) && Self::is_healthy(core) && self.fence.can_run() {
             logging::warn!(
                 partner = core.state.name_of(partner),
                 "the partner is silent, fencing it"
@@ -176,7 +180,7 @@ impl Pairing {
             self.failover.stage = FailoverStage::Fencing(core.now.monotonic);
 
             // A partner that has crashed has closed its connection.
-            if peers.connected().contains(&partner) && self.failover.failures == 0 {
+            if peers.connected().contains(&partner) && self.failover.failure_count == 0 {
                 let delay_s = self.back_off.record_stall(core.now.monotonic) / 1000;
                 if delay_s > 0 {
                     logging::warn!(
@@ -188,7 +192,7 @@ impl Pairing {
         }
     }
 
-    fn await_fence(&mut self, core: &mut Core, peers: &mut Peers, began: Timestamp) {
+    fn await_fence(&mut self, core: &mut Core, peers: &mut Peers, started_at: Timestamp) {
         match self.fence.take_outcome(core.now.monotonic) {
             None => {}
             Some(Ok(())) => {
@@ -201,7 +205,7 @@ impl Pairing {
                     error = why.as_str(),
                     "the fence has failed, so this card takes no writes"
                 );
-                self.failover.pause(core.now.monotonic, began);
+                self.failover.pause(core.now.monotonic, started_at);
             }
         }
     }
@@ -210,7 +214,7 @@ impl Pairing {
     fn become_only_voter(&mut self, core: &mut Core, peers: &mut Peers) {
         // Entries that had arrived before the silence may have disarmed this card since.
         let Some(partner) =
-            self.partner.filter(|_| self.may_go_alone(core) && Self::is_healthy(core))
+            self.partner.filter(|_| self.may_become_only_voter(core) && Self::is_healthy(core))
         else {
             return self.failover.pause(core.now.monotonic, core.now.monotonic);
         };

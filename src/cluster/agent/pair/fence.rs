@@ -1,7 +1,7 @@
 //! Tracks the runs of the fence program, which `quorate attend` executes (PROTOCOL P3).
 
 use crate::agent::core::Core;
-use crate::agent::pair::Pairing;
+use crate::agent::pair::PairController;
 use crate::limits::FENCE_RESULT_MS;
 use crate::replication::message::pair::FenceHealth;
 use quorate_model::base::ids::Incarnation;
@@ -21,8 +21,8 @@ pub(super) struct Fence {
     run: Option<FenceRun>,
     /// The reason why the last run has failed.
     pub(super) failure: Option<SmolStr>,
-    pub(super) succeeded: u64,
-    pub(super) failed: u64,
+    pub(super) success_count: u64,
+    pub(super) failure_count: u64,
 }
 
 #[derive(Debug)]
@@ -52,19 +52,19 @@ impl Fence {
         let run = self.run.take_if(|run| run.outcome.is_some() || now >= run.deadline)?;
         let outcome = run.outcome.unwrap_or_else(|| Err("it did not end in time".into()));
 
-        self.failed = self.failed.saturating_add(outcome.is_err().into());
+        self.failure_count = self.failure_count.saturating_add(outcome.is_err().into());
         self.failure = outcome.clone().err();
         Some(outcome)
     }
 
     /// Counts a run after which the partner has not answered.
     pub(super) fn record_success(&mut self) {
-        self.succeeded = self.succeeded.saturating_add(1);
+        self.success_count = self.success_count.saturating_add(1);
     }
 
     /// Counts a run that the partner has survived.
     pub(super) fn record_false_success(&mut self) {
-        self.failed = self.failed.saturating_add(1);
+        self.failure_count = self.failure_count.saturating_add(1);
         self.failure = Some("it reported success, but the partner kept running".into());
     }
 
@@ -73,16 +73,16 @@ impl Fence {
         debug_assert!(self.can_run(), "a program runs only once at a time");
 
         self.attempts = self.attempts.saturating_add(1);
-        let order = FenceCommand {
+        let command = FenceCommand {
             id: FenceId { boot: core.parameters.boot, attempt: self.attempts },
             partner: core.state.name_of(partner).to_owned(),
-            was_active: Pairing::was_last_leader(core),
+            was_active: PairController::was_last_leader(core),
             program,
         };
 
         let wait_ms = self.timeout_ms.unwrap_or_default().saturating_add(FENCE_RESULT_MS);
         let deadline = core.now.monotonic.plus_ms(wait_ms);
-        self.run = Some(FenceRun { start: order, deadline, outcome: None });
+        self.run = Some(FenceRun { start: command, deadline, outcome: None });
     }
 
     /// Ends the run without a result.
@@ -109,7 +109,7 @@ impl Fence {
     }
 }
 
-impl Pairing {
+impl PairController {
     /// Handles the part of a report of `quorate attend` about the fence, and returns its order.
     pub(in crate::agent) fn on_fence_report(
         &mut self,

@@ -6,7 +6,7 @@
 use crate::agent::core::Core;
 use crate::agent::errors;
 use crate::agent::event::{Answer, ReplyTo};
-use crate::agent::pair::Pairing;
+use crate::agent::pair::PairController;
 use crate::agent::peers::Peers;
 use crate::limits::FENCE_TEST_VOTE_MS;
 use crate::logging;
@@ -33,7 +33,7 @@ enum FenceTestStage {
     Passed,
 }
 
-impl Pairing {
+impl PairController {
     /// Begins a test. Its answer comes later.
     pub(in crate::agent) fn test_fence(
         &mut self,
@@ -44,7 +44,7 @@ impl Pairing {
         if !core.parameters.seeds.is_pair() {
             return Err(errors::operation_failed("this node does not have the setting `pair`"));
         }
-        let Some(partner) = self.partner_card(core, peers) else {
+        let Some(partner) = self.partner_state(core, peers) else {
             return Err(errors::operation_failed(
                 "the test needs a connected partner with the setting `pair`",
             ));
@@ -86,14 +86,14 @@ impl Pairing {
                 Err("the partner did not give up its vote, so the fence was not run".to_owned())
             }
             FenceTestStage::AwaitingDemotion(_) => {
-                Ok(self.run_test_when_alone(core, peers).unwrap_or(stage))
+                Ok(self.run_test_if_only_voter(core, peers).unwrap_or(stage))
             }
             FenceTestStage::Running { boot } => {
                 let Some(outcome) = self.fence.take_outcome(now) else { return Ok(stage) };
                 outcome.map_err(|why| format!("the fence has failed: {why}"))?;
 
                 // Only a report from now on shows that the partner has survived this run.
-                self.reports.received = None;
+                self.reports.last_received = None;
                 self.reports.fenced_boot = Some(boot);
                 Ok(FenceTestStage::Listening(
                     now.plus_ms(Self::fence_after_ms(core).saturating_mul(2)),
@@ -112,10 +112,13 @@ impl Pairing {
         }
     }
 
-    fn run_test_when_alone(&mut self, core: &Core, peers: &Peers) -> Option<FenceTestStage> {
+    fn run_test_if_only_voter(&mut self, core: &Core, peers: &Peers) -> Option<FenceTestStage> {
         let partner = self.partner.filter(|partner| peers.reaches(core, *partner))?;
-        let boot = self.reports.received?.serial.boot;
-        if !Self::leads_alone(core) || core.node.has_pending_membership() || !self.fence.can_run() {
+        let boot = self.reports.last_received?.serial.boot;
+        if !Self::leads_as_only_voter(core)
+            || core.node.has_pending_membership()
+            || !self.fence.can_run()
+        {
             return None;
         }
 

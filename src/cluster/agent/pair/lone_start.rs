@@ -2,7 +2,7 @@
 
 use crate::agent::core::{Core, Phase};
 use crate::agent::pair::fence::Fence;
-use crate::agent::pair::{Pairing, other_member};
+use crate::agent::pair::{PairController, other_member};
 use crate::agent::peers::Peers;
 use crate::agent::recovery::split_brain::state_after_log;
 use crate::limits::{ABSENCE_CHECK_PAUSE_MS, KEEPALIVE_MS, TAKEOVER_WAIT_MS};
@@ -22,19 +22,19 @@ pub(super) struct LoneStart {
     wait_ms: Option<u64>,
     /// Until then, or until it meets its partner, this card does not stand for election.
     wait_until: Option<Timestamp>,
-    pub(super) check: Fence,
-    check_at: Timestamp,
+    pub(super) absence_check: Fence,
+    next_check_at: Timestamp,
 }
 
 impl LoneStart {
     /// Reads the result from a report. Returns the order, if it has no result yet.
     pub(super) fn on_report(&mut self, report: Option<&AbsenceReport>) -> Option<FenceCommand> {
         self.wait_ms = report.map(|report| report.wait_ms);
-        self.check.on_report(report.map(|report| &report.check))
+        self.absence_check.on_report(report.map(|report| &report.check))
     }
 }
 
-impl Pairing {
+impl PairController {
     /// Begins the wait of a card that may have been the only voter.
     pub(in crate::agent) fn begin_partner_wait(&mut self, core: &Core) {
         let wait_ms = core.parameters.seeds.partner_wait_ms;
@@ -75,13 +75,13 @@ impl Pairing {
         }
 
         let Some(partner) = self.absent_partner(core, peers) else {
-            self.lone_start.check.cancel();
-            self.lone_start.check.failure = None;
+            self.lone_start.absence_check.cancel();
+            self.lone_start.absence_check.failure = None;
             return None;
         };
 
         let name = SmolStr::new(core.state.name_of(partner));
-        let LoneStart { check, check_at, .. } = &mut self.lone_start;
+        let LoneStart { absence_check: check, next_check_at: check_at, .. } = &mut self.lone_start;
         let last_failure = check.failure.clone();
         match check.take_outcome(now) {
             Some(Err(why)) if core.rules.hold(Rule::AbsenceIsProved) => {
@@ -118,7 +118,7 @@ impl Pairing {
             || core.info.foreign_members.has_recent(now);
         let is_stranded = core.leaderless_ms() >= wait_ms
             && !core.node.is_only_voter()
-            && !self.may_go_alone(core);
+            && !self.may_become_only_voter(core);
         let is_able = core.is_operating() && Self::is_healthy(core) && !self.is_stopping;
         (is_stranded && is_able && !has_sign_of_life).then_some(partner)
     }

@@ -34,10 +34,10 @@ use quorate_model::state::cluster::pair::PairState;
 
 /// The state of this member as a card of a pair. None of it is stored.
 ///
-/// Invariant: while `may_go_alone` holds, the log has every committed entry, and the
+/// Invariant: while `may_become_only_voter` holds, the log has every committed entry, and the
 /// partner is not the only voter in its own log.
 #[derive(Debug, Default)]
-pub(super) struct Pairing {
+pub(super) struct PairController {
     /// The other one of two members. A member without the setting `pair` knows it too, and lets it
     /// give up its vote.
     partner: Option<Incarnation>,
@@ -47,7 +47,7 @@ pub(super) struct Pairing {
     /// True if the process is shutting down.
     is_stopping: bool,
     /// The last time at which the disk was full.
-    full_at: Option<Timestamp>,
+    disk_full_at: Option<Timestamp>,
     pub(super) disk_speed: DiskSpeed,
     back_off: VoteBackOff,
     reports: PairReports,
@@ -56,10 +56,10 @@ pub(super) struct Pairing {
     lone_start: LoneStart,
     fence_test: Option<FenceTest>,
     /// The state that was last published to readers.
-    published: Option<PairState>,
+    published_state: Option<PairState>,
 }
 
-impl Pairing {
+impl PairController {
     pub(super) fn partner(&self) -> Option<Incarnation> {
         self.partner
     }
@@ -95,7 +95,7 @@ impl Pairing {
 
     /// Returns whether this card leads as the only voter. The voter set alone does not show that,
     /// because a card passes through earlier configurations while it replays its log.
-    pub(super) fn leads_alone(core: &Core) -> bool {
+    pub(super) fn leads_as_only_voter(core: &Core) -> bool {
         core.leading_term().is_some() && core.node.is_only_voter()
     }
 
@@ -107,14 +107,14 @@ impl Pairing {
     }
 
     /// Takes the steps that are due. Call it before taking Raft's `Ready`.
-    pub(super) fn poll(&mut self, core: &mut Core, peers: &mut Peers, own: MemberCondition) {
+    pub(super) fn poll(&mut self, core: &mut Core, peers: &mut Peers, condition: MemberCondition) {
         if core.free_space.is_full() {
-            self.full_at = Some(core.now.monotonic);
+            self.disk_full_at = Some(core.now.monotonic);
         }
-        self.is_application_missing = own.is_application_missing;
+        self.is_application_missing = condition.is_application_missing;
         self.track_model_switch(core);
         self.poll_fence_test(core, peers);
-        self.poll_failover(core, peers, own);
+        self.poll_failover(core, peers, condition);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::agent::core::{Core, Phase};
 use crate::agent::effects::ToPeer;
-use crate::agent::pair::Pairing;
+use crate::agent::pair::PairController;
 use crate::agent::peers::Peers;
 use crate::limits::PAIR_REPORT_MS;
 use crate::logging;
@@ -18,15 +18,15 @@ use quorate_model::vip::HelperProblem;
 /// The reports of both cards.
 #[derive(Debug, Default)]
 pub(super) struct PairReports {
-    sent: Option<PairReport>,
+    last_sent: Option<PairReport>,
     repeat_at: Timestamp,
     /// The time at which the partner has last connected.
     pub(super) connected_at: Timestamp,
     /// True if it has sent a report since then.
     pub(super) has_reported: bool,
-    pub(super) received: Option<PairReport>,
+    pub(super) last_received: Option<PairReport>,
     /// The first report since which this card has led alone.
-    alone_since: Option<Serial>,
+    only_voter_since: Option<Serial>,
     /// True if the partner has led alone at the same time as this card.
     pub(super) is_split: bool,
     /// The boot of the partner that the fence of this card has last reported as ended.
@@ -36,39 +36,39 @@ pub(super) struct PairReports {
 
 impl PairReports {
     pub(super) fn forget_partner(&mut self) {
-        *self = Self { sent: self.sent, ..Self::default() };
+        *self = Self { last_sent: self.last_sent, ..Self::default() };
     }
 
     /// Returns the state that the partner has reported last, however long ago.
-    pub(super) fn last_card(&self) -> Option<CardState> {
-        self.received.map(|report| report.card)
+    pub(super) fn last_partner_state(&self) -> Option<CardState> {
+        self.last_received.map(|report| report.card)
     }
 
     /// Returns the next report, if the state has changed or a resend is due.
     fn next_report(&mut self, now: Timestamp, boot: u64, card: CardState) -> Option<PairReport> {
-        if now < self.repeat_at && self.sent.is_some_and(|sent| sent.card == card) {
+        if now < self.repeat_at && self.last_sent.is_some_and(|sent| sent.card == card) {
             return None;
         }
 
-        let number = self.sent.map_or(0, |sent| sent.serial.number.saturating_add(1));
+        let number = self.last_sent.map_or(0, |sent| sent.serial.number.saturating_add(1));
         let serial = Serial { boot, number };
-        self.alone_since = card.decides_alone.then(|| self.alone_since.unwrap_or(serial));
+        self.only_voter_since = card.decides_alone.then(|| self.only_voter_since.unwrap_or(serial));
 
         self.repeat_at = now.plus_ms(PAIR_REPORT_MS);
-        self.sent = Some(PairReport {
+        self.last_sent = Some(PairReport {
             serial,
-            last_seen: self.received.map(|received| received.serial),
+            last_seen: self.last_received.map(|received| received.serial),
             card,
         });
-        self.sent
+        self.last_sent
     }
 }
 
-impl Pairing {
+impl PairController {
     /// Returns the state of the partner, if it is connected and its current boot has reported one.
-    pub(in crate::agent) fn partner_card(&self, core: &Core, peers: &Peers) -> Option<CardState> {
+    pub(in crate::agent) fn partner_state(&self, core: &Core, peers: &Peers) -> Option<CardState> {
         let partner = self.partner.filter(|partner| peers.reaches(core, *partner))?;
-        let report = self.reports.received?;
+        let report = self.reports.last_received?;
         let logged = core.state.member(partner)?.boot.counter;
         (report.serial.boot >= logged).then_some(report.card)
     }
@@ -130,7 +130,8 @@ impl Pairing {
         from: Incarnation,
         report: PairReport,
     ) {
-        let is_old = self.reports.received.is_some_and(|received| received.serial >= report.serial);
+        let is_old =
+            self.reports.last_received.is_some_and(|received| received.serial >= report.serial);
         if self.partner != Some(from) || is_old {
             return;
         }
@@ -141,16 +142,17 @@ impl Pairing {
         }
 
         // A report from before this card was alone proves nothing.
-        let is_alone = Self::leads_alone(core);
+        let is_alone = Self::leads_as_only_voter(core);
         let reports = &mut self.reports;
-        let is_later = reports.alone_since.is_some() && report.last_seen >= reports.alone_since;
+        let is_later =
+            reports.only_voter_since.is_some() && report.last_seen >= reports.only_voter_since;
         if is_alone && report.card.decides_alone && is_later && !reports.is_split {
             reports.is_split = true;
             logging::error!("split brain: both cards are active, and their data may differ");
         }
 
         reports.has_survived_fence |= report.card.fenced_boot == Some(core.parameters.boot.counter);
-        let earlier = reports.received.replace(report);
+        let earlier = reports.last_received.replace(report);
         let was_known = earlier.is_some_and(|earlier| earlier.card.has_survived_fence);
         if report.card.has_survived_fence && !was_known {
             logging::error!("the fence has reported success, but the partner has kept running");
@@ -170,7 +172,7 @@ impl Pairing {
             return;
         }
 
-        let card = self.own_card(core, peers);
+        let card = self.own_state(core, peers);
         let report =
             self.reports.next_report(core.now.monotonic, core.parameters.boot.counter, card);
         if let Some(report) = report.filter(|_| peers.reaches(core, to)) {
@@ -178,16 +180,16 @@ impl Pairing {
         }
     }
 
-    pub(super) fn own_card(&self, core: &Core, peers: &Peers) -> CardState {
+    pub(super) fn own_state(&self, core: &Core, peers: &Peers) -> CardState {
         CardState {
             is_armed: self.is_armed(core),
             is_healthy: Self::is_healthy(core) && core.phase != Phase::Recovering,
             fence: self.fence.health(),
             lacks_application: self.is_application_missing,
             lacks_interface: peers.vip_problem(core) == Some(HelperProblem::NoInterface),
-            yield_reason: self.yield_reason(core, peers),
-            decides_alone: Self::leads_alone(core),
-            lets_partner_stop: self.lets_partner_stop(core, peers),
+            yield_reason: self.demotion_reason(core, peers),
+            decides_alone: Self::leads_as_only_voter(core),
+            lets_partner_stop: self.may_partner_stop(core, peers),
             is_switching_models: core.switchover.is_decided(),
             tests_fence: self.fence_test.is_some(),
             fenced_boot: self.reports.fenced_boot,

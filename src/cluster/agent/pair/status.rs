@@ -1,7 +1,7 @@
 //! The state of the pair for readers.
 
 use crate::agent::core::Core;
-use crate::agent::pair::Pairing;
+use crate::agent::pair::PairController;
 use crate::agent::pair::other_member;
 use crate::agent::peers::Peers;
 use crate::limits::PAIRED_RETRY_MS;
@@ -11,17 +11,17 @@ use quorate_model::base::ids::Incarnation;
 use quorate_model::state::cluster::pair::{CardRole, FailoverObstacle, PairState};
 use smol_str::SmolStr;
 
-impl Pairing {
+impl PairController {
     /// Marks the view as stale if the state of the pair has changed.
     pub(in crate::agent) fn update_state(&mut self, core: &mut Core, peers: &Peers) {
         let state = core.parameters.seeds.is_pair().then(|| self.current_state(core, peers));
-        core.view_is_stale |= state != self.published;
-        self.published = state;
+        core.view_is_stale |= state != self.published_state;
+        self.published_state = state;
     }
 
     /// Returns the state of the last update.
     pub(in crate::agent) fn pair_state(&self) -> Option<PairState> {
-        self.published.clone()
+        self.published_state.clone()
     }
 
     fn current_state(&self, core: &Core, peers: &Peers) -> PairState {
@@ -35,7 +35,8 @@ impl Pairing {
         };
 
         let reports = &self.reports;
-        let partner_has_survived = reports.last_card().is_some_and(|card| card.has_survived_fence);
+        let partner_has_survived =
+            reports.last_partner_state().is_some_and(|card| card.has_survived_fence);
         let survivor = match reports.has_survived_fence {
             true => Some(own),
             false => self.partner.filter(|_| partner_has_survived),
@@ -45,7 +46,7 @@ impl Pairing {
             |member: Incarnation| core.state.member(member).map(|member| member.name.clone());
 
         // The card passes through an election of its own before the failover is complete.
-        let active = match &self.published {
+        let active = match &self.published_state {
             Some(published) if role == CardRole::Fencing && published.role == role => {
                 published.active.clone()
             }
@@ -62,10 +63,10 @@ impl Pairing {
             is_split: reports.is_split,
             expects_failover: self.expects_failover(core),
             awaits_partner: self.awaits_partner() && core.node.is_only_voter(),
-            absence_failure: self.lone_start.check.failure.clone(),
+            absence_failure: self.lone_start.absence_check.failure.clone(),
             started_without: core.parameters.seeds.absent_partner.clone(),
-            fences_succeeded: self.fence.succeeded,
-            fences_failed: self.fence.failed,
+            fences_succeeded: self.fence.success_count,
+            fences_failed: self.fence.failure_count,
         }
     }
 
@@ -85,9 +86,9 @@ impl Pairing {
         let own = core.parameters.incarnation;
         if let Some(learner) = core.node.conf_state().learners.first() {
             let card = if *learner == own {
-                Some(self.own_card(core, peers))
+                Some(self.own_state(core, peers))
             } else {
-                self.partner_card(core, peers)
+                self.partner_state(core, peers)
             };
             let blames_disk = card.is_some_and(|card| card.yield_reason == Some(YieldReason::Disk));
             let name = core.state.name_of(*learner).into();
@@ -97,10 +98,10 @@ impl Pairing {
             return Err(FailoverObstacle::NoVote(name));
         }
 
-        let Some(card) = self.partner_card(core, peers) else {
+        let Some(card) = self.partner_state(core, peers) else {
             return Err(self.obstacle_without_report(core, partner));
         };
-        check_card(self.own_card(core, peers), core.state.name_of(own))?;
+        check_card(self.own_state(core, peers), core.state.name_of(own))?;
         check_card(card, core.state.name_of(partner))?;
 
         if core.state.policy == Policy::FullySynchronous {

@@ -62,7 +62,7 @@ impl Peers {
     /// Records whether a majority is connected, but cannot store anything because of full disks.
     /// Only the leader knows this for certain: the others know neither its connections, nor whether
     /// a full disk still takes short entries.
-    pub(super) fn update_stuck_since(&mut self, core: &Core) {
+    pub(super) fn update_quorum_full_since(&mut self, core: &Core) {
         let conf = core.node.conf_state();
         let full = self.disks_full(core);
         let stores = |voter| match self.followers.get(&voter) {
@@ -73,11 +73,12 @@ impl Peers {
             }
             None => self.reaches(core, voter) && (core.node.is_leader() || !full.contains(&voter)),
         };
-        let is_stuck = !self.is_alone
+        let is_stuck = !self.is_standalone
             && !full.is_empty()
             && conf.is_majority(|voter| self.reaches(core, voter))
             && !conf.is_majority(stores);
-        self.stuck_since = is_stuck.then(|| self.stuck_since.unwrap_or(core.now.monotonic));
+        self.quorum_full_since =
+            is_stuck.then(|| self.quorum_full_since.unwrap_or(core.now.monotonic));
     }
 
     pub(in crate::agent) fn reaches(&self, core: &Core, voter: Incarnation) -> bool {

@@ -8,7 +8,7 @@ use quorate_model::base::time::Timestamp;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::agent) struct DivergenceReport {
     pub(in crate::agent) index: LogIndex,
-    pub(in crate::agent) found: Digest,
+    pub(in crate::agent) found_digest: Digest,
 }
 
 /// The last report of another member.
@@ -42,7 +42,7 @@ mod tests {
         let mut peers = Peers::new(None);
         let other = Incarnation(2);
         assert!(!peers.clear_diverged(other));
-        let report = DivergenceReport { index: LogIndex(7), found: Digest::default() };
+        let report = DivergenceReport { index: LogIndex(7), found_digest: Digest::default() };
         peers
             .divergence_reports
             .insert(other, ReceivedDivergence { report, at: Timestamp(0), is_diverged: true });

@@ -44,7 +44,7 @@ impl Peers {
     /// Returns whether no other node can answer reads: there is no other member, and none was
     /// removed recently.
     pub(in crate::agent) fn is_only_reader(&self, core: &Core) -> bool {
-        self.is_alone && members_to_await(core, self).next().is_none()
+        self.is_standalone && members_to_await(core, self).next().is_none()
     }
 
     /// Returns the last entry that is applied on all members for which commits wait.
@@ -94,12 +94,12 @@ impl Peers {
             follower.last_seen = follower.last_seen.max(core.head.elected_at());
             follower.leased_at = leased;
         }
-        for (member, at) in &self.removed {
+        for (member, at) in &self.removed_members {
             if core.now.monotonic < lease_expiry(*at) {
                 self.followers.entry(*member).or_default().leased_at = leased;
             }
         }
-        self.keepalive_at = core.now.monotonic;
+        self.next_keepalive_at = core.now.monotonic;
     }
 
     /// Records that a member has started a boot. This counts like a keepalive.

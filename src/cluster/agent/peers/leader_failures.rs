@@ -36,7 +36,7 @@ struct LeaderFailure {
     /// The digests of the configuration at the paths of `unapplied`.
     path_digests: Vec<Option<Digest>>,
     /// The unapplied changes during its previous leadership.
-    previous: Option<DeviceBacklog>,
+    previous_unapplied: Option<DeviceBacklog>,
     /// The unapplied changes of a successor that has done better. The member may have been
     /// repaired, so it counts as equally good until it leads again.
     successor_unapplied: Option<DeviceBacklog>,
@@ -44,8 +44,11 @@ struct LeaderFailure {
 
 impl LeaderFailures {
     /// Returns the changes that a member is expected to leave unapplied if it leads again.
-    pub(in crate::agent) fn expected(&self, member: Incarnation) -> Option<&DeviceBacklog> {
-        self.by_member.get(&member).map(LeaderFailure::expected).filter(|it| !it.is_fully_applied())
+    pub(in crate::agent) fn expected_backlog(&self, member: Incarnation) -> Option<&DeviceBacklog> {
+        self.by_member
+            .get(&member)
+            .map(LeaderFailure::expected_backlog)
+            .filter(|it| !it.is_fully_applied())
     }
 
     pub(in crate::agent) fn is_paused(&self, now: Timestamp) -> bool {
@@ -69,7 +72,7 @@ impl LeaderFailures {
             self.last_failure_at = now;
         }
 
-        let is_stuck = applications.stuck(leader).next().is_some();
+        let is_stuck = applications.stuck_applications(leader).next().is_some();
         if !is_stuck && self.by_member.is_empty() || !core.rules.hold(Rule::UselessMovesEnd) {
             return;
         }
@@ -103,7 +106,9 @@ impl LeaderFailures {
 
         let last = self.by_member.remove(&leader);
         let previous =
-            last.and_then(|it| if it.term == term { it.previous } else { Some(it.unapplied) });
+            last.and_then(
+                |it| if it.term == term { it.previous_unapplied } else { Some(it.unapplied) },
+            );
         let digests = path_digests(core, leader, &unapplied);
         self.by_member.insert(
             leader,
@@ -111,7 +116,7 @@ impl LeaderFailures {
                 term,
                 unapplied,
                 path_digests: digests,
-                previous,
+                previous_unapplied: previous,
                 successor_unapplied: None,
             },
         );
@@ -134,7 +139,7 @@ impl LeaderFailures {
 }
 
 impl LeaderFailure {
-    fn expected(&self) -> &DeviceBacklog {
+    fn expected_backlog(&self) -> &DeviceBacklog {
         self.successor_unapplied.as_ref().unwrap_or(&self.unapplied)
     }
 
@@ -144,10 +149,10 @@ impl LeaderFailure {
             compare(one.into(), other.into()).is_clearly_better()
         };
         let is_repeated = self
-            .previous
+            .previous_unapplied
             .as_ref()
             .is_some_and(|it| !is_less(it, &self.unapplied) && !is_less(&self.unapplied, it));
-        if !is_repeated && is_less(leader, self.expected()) {
+        if !is_repeated && is_less(leader, self.expected_backlog()) {
             self.successor_unapplied = Some(leader.clone());
         }
     }

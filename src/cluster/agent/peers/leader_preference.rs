@@ -14,13 +14,13 @@ struct ReportedPreference {
     preference: u8,
     /// Since when the member has reported it without a gap. It does so only while it is fit to lead.
     since: Timestamp,
-    last: Timestamp,
+    last_reported_at: Timestamp,
 }
 
 impl Preferences {
     pub(in crate::agent) fn record(&mut self, now: Timestamp, from: Incarnation, preference: u8) {
         let since = self.recent(now, from).map_or(now, |it| it.since);
-        self.0.insert(from, ReportedPreference { preference, since, last: now });
+        self.0.insert(from, ReportedPreference { preference, since, last_reported_at: now });
     }
 
     /// Restarts the waiting time of a member, because its connection was lost.
@@ -36,7 +36,10 @@ impl Preferences {
     }
 
     fn recent(&self, now: Timestamp, member: Incarnation) -> Option<ReportedPreference> {
-        self.0.get(&member).copied().filter(|it| now.ms_since(it.last) < LINKS_REPORT_TTL_MS)
+        self.0
+            .get(&member)
+            .copied()
+            .filter(|it| now.ms_since(it.last_reported_at) < LINKS_REPORT_TTL_MS)
     }
 }
 

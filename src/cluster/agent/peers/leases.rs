@@ -23,17 +23,20 @@ const LEASE_BEYOND_HEARTBEAT_MS: u64 = KEEPALIVE_MS * 3 / 2;
 
 impl Peers {
     /// Asks the leader for a read lease, and reports the state of this member to it.
-    pub(super) fn send_keepalive(&mut self, core: &mut Core, own: MemberCondition) {
+    pub(super) fn send_keepalive(&mut self, core: &mut Core, condition: MemberCondition) {
         let may_send = core.phase == Phase::Ready || core.node.lacks_space();
-        if self.is_alone || !may_send || core.is_diverged || core.now.monotonic < self.keepalive_at
+        if self.is_standalone
+            || !may_send
+            || core.is_diverged
+            || core.now.monotonic < self.next_keepalive_at
         {
             return;
         }
 
         // An idle member waits a little longer, so that the heartbeat of the leader wakes it first.
         let pause_ms = if self.is_idle { KEEPALIVE_MS + TICK_MS } else { KEEPALIVE_MS };
-        self.keepalive_at = core.now.monotonic.plus_ms(pause_ms);
-        self.keepalive_sent = core.now.monotonic;
+        self.next_keepalive_at = core.now.monotonic.plus_ms(pause_ms);
+        self.keepalive_sent_at = core.now.monotonic;
         if core.node.is_leader() {
             return;
         }
@@ -41,14 +44,14 @@ impl Peers {
         let Some(to) = core.node.leader() else { return };
         // During a long write, this member cannot catch up. So it could not use a lease, but the
         // others would wait for it.
-        let cannot_read =
-            own.has_long_write && self.catch_up.is_some_and(|index| core.applied < index);
+        let cannot_read = condition.has_long_write
+            && self.catch_up_index.is_some_and(|index| core.applied < index);
         let term = core.node.term();
         let keepalive = Keepalive {
             sent: core.now.monotonic,
             applied: core.applied,
             confirmed: core.confirmed_commit_age(core.now),
-            is_overloaded: own.is_overloaded || own.has_long_write,
+            is_overloaded: condition.is_overloaded || condition.has_long_write,
             free_space: FreeSpace {
                 is_short: core.node.lacks_space() || cannot_read,
                 ..core.free_space
@@ -60,8 +63,8 @@ impl Peers {
 
     /// Sends the keepalive of an idle member now, because a message of its leader has woken it.
     pub(super) fn align_keepalive(&mut self, core: &Core) {
-        if core.now.monotonic.ms_since(self.keepalive_sent) >= IDLE_HEARTBEAT_MIN_MS {
-            self.keepalive_at = core.now.monotonic;
+        if core.now.monotonic.ms_since(self.keepalive_sent_at) >= IDLE_HEARTBEAT_MIN_MS {
+            self.next_keepalive_at = core.now.monotonic;
         }
     }
 
@@ -192,7 +195,8 @@ impl Peers {
             // The leader may not have answers from a majority yet. The next keepalive of a voter
             // helps, so send it early. Those of learners would only burden a leader that is late.
             if !core.state.role_of(core.parameters.incarnation).stays_learner {
-                self.keepalive_at = self.keepalive_at.min(core.now.monotonic.plus_ms(TICK_MS));
+                self.next_keepalive_at =
+                    self.next_keepalive_at.min(core.now.monotonic.plus_ms(TICK_MS));
             }
             return;
         }
@@ -201,7 +205,7 @@ impl Peers {
         // member.
         let is_new = self.lease_term != ok.term || core.now.monotonic >= self.lease_end;
         if is_new && core.rules.hold(Rule::CatchUpFirst) {
-            self.catch_up = Some(ok.commit);
+            self.catch_up_index = Some(ok.commit);
         }
 
         self.lease_term = ok.term;
@@ -237,12 +241,12 @@ impl Peers {
     }
 
     /// Returns the time until which readers may use the view of this node.
-    pub(super) fn lease(&self, core: &Core, own: MemberCondition) -> Lease {
-        if core.phase != Phase::Ready || !own.may_answer_reads {
+    pub(super) fn lease(&self, core: &Core, condition: MemberCondition) -> Lease {
+        if core.phase != Phase::Ready || !condition.may_answer_reads {
             return Lease::Until(Timestamp::default());
         }
 
-        if self.is_alone {
+        if self.is_standalone {
             return Lease::Unlimited;
         }
 
@@ -257,7 +261,7 @@ impl Peers {
             return behind;
         }
 
-        match self.catch_up {
+        match self.catch_up_index {
             Some(index) if core.applied < index => Lease::Until(Timestamp::default()),
             Some(_) | None => Lease::Until(self.lease_end),
         }

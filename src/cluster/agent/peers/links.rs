@@ -25,20 +25,20 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 pub(in crate::agent) struct KnownLinks {
     /// The time at which this node sends its next report.
-    report_at: Timestamp,
+    next_report_at: Timestamp,
     /// The number of connections at the last report.
-    connections: usize,
+    connection_count: usize,
     /// Whether another member has reported a change since then.
     has_changed: bool,
     settings_repeated_at: Timestamp,
     /// The recent reports, including that of this node.
     reports: BTreeMap<Incarnation, LinksReport>,
     /// Pairs of running members without a connection, and since when this is known.
-    missing: BTreeMap<[Incarnation; 2], Timestamp>,
+    missing_links: BTreeMap<[Incarnation; 2], Timestamp>,
     /// The links that were recently missing for too long to be explained by an outdated report.
     outages: BTreeMap<[Incarnation; 2], LinkOutage>,
     /// The links that have such an outage now, or repeatedly.
-    broken: Vec<[Incarnation; 2]>,
+    broken_links: Vec<[Incarnation; 2]>,
     /// The time since when a voter that is fit to lead is better connected than this leader.
     better_voter_since: Option<Timestamp>,
     /// The members with which this one exchanges neither reports nor keepalives.
@@ -49,14 +49,14 @@ pub(in crate::agent) struct KnownLinks {
 struct LinksReport {
     at: Timestamp,
     /// The members that the sender reaches, including itself.
-    reached: BTreeSet<Incarnation>,
+    reached_members: BTreeSet<Incarnation>,
 }
 
 #[derive(Debug)]
 struct LinkOutage {
     /// The beginning of the first outage.
     since: Timestamp,
-    last: Timestamp,
+    last_seen_at: Timestamp,
     is_repeated: bool,
 }
 
@@ -72,28 +72,29 @@ impl KnownLinks {
         from: Incarnation,
         reached: BTreeSet<Incarnation>,
     ) {
-        self.has_changed |= self.reports.get(&from).is_none_or(|last| last.reached != reached);
-        self.reports.insert(from, LinksReport { at: now.monotonic, reached });
+        self.has_changed |=
+            self.reports.get(&from).is_none_or(|last| last.reached_members != reached);
+        self.reports.insert(from, LinksReport { at: now.monotonic, reached_members: reached });
     }
 
     /// Returns whether the next report is due.
     fn is_due(&self, now: Timestamp, is_idle: bool, connections: usize) -> bool {
-        let is_unchanged = !self.has_changed && connections == self.connections;
-        let may_wait = is_idle && is_unchanged && self.missing.is_empty();
+        let is_unchanged = !self.has_changed && connections == self.connection_count;
+        let may_wait = is_idle && is_unchanged && self.missing_links.is_empty();
         let delay_ms = if may_wait { IDLE_LINKS_DELAY_MS } else { 0 };
 
-        now >= self.report_at.plus_ms(delay_ms)
+        now >= self.next_report_at.plus_ms(delay_ms)
     }
 
     /// Returns a member that has lately reported a connection to `member`.
     pub(in crate::agent) fn member_reaching(&self, member: Incarnation) -> Option<Incarnation> {
         let mut reports = self.reports.iter();
-        reports.find(|(_, report)| report.reached.contains(&member)).map(|(from, _)| *from)
+        reports.find(|(_, report)| report.reached_members.contains(&member)).map(|(from, _)| *from)
     }
 
     /// Returns the pairs of members that run, but have no steady connection.
-    pub(in crate::agent) fn broken(&self) -> &[[Incarnation; 2]] {
-        &self.broken
+    pub(in crate::agent) fn broken_links(&self) -> &[[Incarnation; 2]] {
+        &self.broken_links
     }
 
     /// Lets the link between two learners go idle while a voter reaches both (PROTOCOL G4). Returns
@@ -109,10 +110,10 @@ impl KnownLinks {
             |it: &Incarnation| state.member(*it).is_some_and(|it| !it.has_not_started());
         let may_idle = is_learner(&own) && has_started(&own);
         let voter_reports = self.reports.iter().filter(|(from, report)| {
-            may_idle && !is_learner(from) && report.reached.contains(&own)
+            may_idle && !is_learner(from) && report.reached_members.contains(&own)
         });
         let idle = voter_reports
-            .flat_map(|(_, report)| &report.reached)
+            .flat_map(|(_, report)| &report.reached_members)
             .copied()
             .filter(is_learner)
             .filter(has_started)
@@ -126,28 +127,31 @@ impl KnownLinks {
         let is_recent = |at| now.ms_since(at) < LINKS_REPORT_TTL_MS;
         self.reports.retain(|from, report| is_recent(report.at) && members.contains(from));
         let runs = |member: &&Incarnation| {
-            self.reports.values().any(|report| report.reached.contains(*member))
+            self.reports.values().any(|report| report.reached_members.contains(*member))
         };
         let pairs = self.reports.iter().flat_map(|(from, report)| {
-            let others = members.difference(&report.reached).filter(runs);
+            let others = members.difference(&report.reached_members).filter(runs);
             others.map(move |other| link(*from, *other))
         });
-        let since = |pair| (pair, self.missing.get(&pair).copied().unwrap_or(now));
-        self.missing = pairs.map(since).collect();
-        for (pair, since) in self.missing.iter().filter(|(_, since)| !is_recent(**since)) {
+        let since = |pair| (pair, self.missing_links.get(&pair).copied().unwrap_or(now));
+        self.missing_links = pairs.map(since).collect();
+        for (pair, since) in self.missing_links.iter().filter(|(_, since)| !is_recent(**since)) {
             let first = self.outages.get(pair).map_or(*since, |outage| outage.since);
             self.outages.insert(
                 *pair,
-                LinkOutage { since: first, last: now, is_repeated: first != *since },
+                LinkOutage { since: first, last_seen_at: now, is_repeated: first != *since },
             );
         }
         self.outages.retain(|pair, outage| {
-            now.ms_since(outage.last) < UNSTEADY_LINK_MS && pair.iter().all(|end| runs(&end))
+            now.ms_since(outage.last_seen_at) < UNSTEADY_LINK_MS
+                && pair.iter().all(|end| runs(&end))
         });
-        let broken =
-            self.outages.iter().filter(|(_, outage)| outage.is_repeated || outage.last == now);
+        let broken = self
+            .outages
+            .iter()
+            .filter(|(_, outage)| outage.is_repeated || outage.last_seen_at == now);
         let broken = broken.map(|(pair, _)| *pair).collect();
-        std::mem::replace(&mut self.broken, broken) != self.broken
+        std::mem::replace(&mut self.broken_links, broken) != self.broken_links
     }
 }
 
@@ -165,8 +169,8 @@ impl Peers {
             return None;
         }
 
-        self.links.report_at = core.now.monotonic.plus_ms(LINKS_REPORT_MS);
-        self.links.connections = connections;
+        self.links.next_report_at = core.now.monotonic.plus_ms(LINKS_REPORT_MS);
+        self.links.connection_count = connections;
         self.links.has_changed = false;
 
         let own = core.parameters.incarnation;
@@ -195,7 +199,7 @@ impl Peers {
             .filter(|it| self.links.member_reaching(*it).is_none())
             .collect();
         if !core.parameters.compared_settings.is_empty() {
-            let repeats = self.may_repeat(core, self.links.settings_repeated_at);
+            let repeats = self.is_resend_due(core, self.links.settings_repeated_at);
             if repeats && core.rules.hold(Rule::SettingsAgain) {
                 self.links.settings_repeated_at = core.now.monotonic;
                 self.settings.resend_to_next();
@@ -231,7 +235,7 @@ impl Peers {
         let may_lead =
             parameters.may_lead && !core.state.role_of(parameters.incarnation).stays_learner;
         let addresses =
-            self.virtual_ip.configured(parameters.needs_vip_helper).filter(|_| may_lead);
+            self.virtual_ip.configured_addresses(parameters.needs_vip_helper).filter(|_| may_lead);
         all.extend(addresses.map(|list| (ADDRESSES.to_owned(), list)));
 
         let known = decode_member_info(&all);
@@ -295,8 +299,8 @@ fn better_connected_voter(core: &Core, peers: &Peers) -> Option<Incarnation> {
     let voters = core.node.conf_state().voters;
     // Links to voters count first, because the majority depends on them.
     let links = |member: &Incarnation| {
-        let KnownLinks { reports, broken, .. } = &peers.links;
-        let reached = reports.get(member)?.reached.iter();
+        let KnownLinks { reports, broken_links: broken, .. } = &peers.links;
+        let reached = reports.get(member)?.reached_members.iter();
         let steady = reached.filter(|other| !broken.contains(&link(*member, **other)));
         let preference = match *member == core.parameters.incarnation {
             true => core.parameters.preference,

@@ -21,7 +21,7 @@ pub(super) mod witness;
 
 use crate::agent::core::{Core, Phase};
 use crate::agent::effects::{Lease, MemberList, ToPeer};
-use crate::agent::pair::Pairing;
+use crate::agent::pair::PairController;
 use crate::agent::peers::divergence_reports::ReceivedDivergence;
 use crate::agent::request::access_control::UnauditedChanges;
 use crate::agent::sharing::ApplicationReports;
@@ -37,7 +37,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The state of the other members, as far as this node knows it.
 pub(in crate::agent) struct Peers {
     /// True if there is no other member. Then nothing is sent, and Raft gets no ticks.
-    pub(in crate::agent) is_alone: bool,
+    pub(in crate::agent) is_standalone: bool,
     ticked_at: Timestamp,
     /// True if this member may sleep until the next heartbeat.
     pub(in crate::agent) is_idle: bool,
@@ -53,25 +53,25 @@ pub(in crate::agent) struct Peers {
     /// The other members that have reported diverged data.
     pub(in crate::agent) divergence_reports: BTreeMap<Incarnation, ReceivedDivergence>,
     /// The changes that their origins may not have audited yet. Only a leader uses it.
-    pub(in crate::agent) unaudited: UnauditedChanges,
+    pub(in crate::agent) unaudited_changes: UnauditedChanges,
     /// True if a member whose key is not known here has tried to connect since the last connection
     /// to a known member.
-    has_seen_unknown: bool,
+    has_seen_unknown_member: bool,
     /// The time at which the next keepalive is sent.
-    keepalive_at: Timestamp,
-    keepalive_sent: Timestamp,
+    next_keepalive_at: Timestamp,
+    keepalive_sent_at: Timestamp,
     /// The latest time of the leader's clock that was received, and the term of that leader.
     leader_clock: Option<(Term, Timestamp)>,
     lease_end: Timestamp,
     /// The term of the leader that gave the lease.
     lease_term: Term,
     /// After a gap between two leases: the entry that must be applied before the new lease counts.
-    catch_up: Option<LogIndex>,
+    catch_up_index: Option<LogIndex>,
     /// The state of each other member. Only a leader uses it.
     followers: BTreeMap<Incarnation, FollowerState>,
     /// The members whose removal was applied here lately, with the time. They may still hold a read
     /// lease.
-    removed: BTreeMap<Incarnation, Timestamp>,
+    removed_members: BTreeMap<Incarnation, Timestamp>,
     /// The current or a previous leader, and the time since which it has sent nothing but `Working`.
     busy_leader: Option<(Incarnation, Timestamp)>,
     /// The last lease that was published to readers.
@@ -86,7 +86,7 @@ pub(in crate::agent) struct Peers {
     /// The members whose disks are full, as the leader reported last.
     disks_full: Vec<Incarnation>,
     /// Since when full disks have prevented a majority from storing entries.
-    pub(in crate::agent) stuck_since: Option<Timestamp>,
+    pub(in crate::agent) quorum_full_since: Option<Timestamp>,
     /// A committed entry for which this member's disk had no space, until it is applied.
     missed_commit: Option<LogIndex>,
     /// A copy of the application reports that `Sharing` has collected.
@@ -138,15 +138,15 @@ struct FollowerState {
 }
 
 impl Peers {
-    /// Returns the state before the log is read. The virtual addresses up to term `vacated` are released.
-    pub(in crate::agent) fn new(vacated: Option<Term>) -> Self {
+    /// Returns the state before the log is read. The virtual addresses up to term `vacated_term` are released.
+    pub(in crate::agent) fn new(vacated_term: Option<Term>) -> Self {
         Self {
-            is_alone: true,
+            is_standalone: true,
             ticked_at: Timestamp::default(),
             is_idle: false,
             connected: BTreeSet::new(),
             links: links::KnownLinks::default(),
-            virtual_ip: virtual_ip::VirtualIpState::new(vacated),
+            virtual_ip: virtual_ip::VirtualIpState::new(vacated_term),
             settings: settings::SettingsExchange::default(),
             preferences: leader_preference::Preferences::default(),
             log_ends: BTreeMap::new(),
@@ -155,17 +155,17 @@ impl Peers {
             leader_failures: leader_failures::LeaderFailures::default(),
             tenures: tenure::Tenures::default(),
             remote_hooks: remote_hooks::RemoteHooks::default(),
-            has_seen_unknown: false,
-            keepalive_at: Timestamp::default(),
-            keepalive_sent: Timestamp::default(),
+            has_seen_unknown_member: false,
+            next_keepalive_at: Timestamp::default(),
+            keepalive_sent_at: Timestamp::default(),
             leader_clock: None,
             lease_end: Timestamp::default(),
             lease_term: Term(0),
-            catch_up: None,
+            catch_up_index: None,
             followers: BTreeMap::new(),
-            removed: BTreeMap::new(),
+            removed_members: BTreeMap::new(),
             boots: BTreeMap::new(),
-            unaudited: UnauditedChanges::default(),
+            unaudited_changes: UnauditedChanges::default(),
             busy_leader: None,
             published_lease: None,
             published_members: MemberList::default(),
@@ -173,7 +173,7 @@ impl Peers {
             reported_applied: LogIndex(0),
             receipts: receipts::Receipts::default(),
             disks_full: Vec::new(),
-            stuck_since: None,
+            quorum_full_since: None,
             missed_commit: None,
         }
     }
@@ -206,13 +206,13 @@ impl Peers {
     }
 
     pub(super) fn record_unknown_member(&mut self) {
-        self.has_seen_unknown = true;
+        self.has_seen_unknown_member = true;
     }
 
     /// Returns whether only unknown members try to connect to this node. Then the other members
     /// were replaced while this node was away.
     pub(in crate::agent) fn sees_only_unknown_members(&self) -> bool {
-        self.has_seen_unknown && self.connected.is_empty()
+        self.has_seen_unknown_member && self.connected.is_empty()
     }
 
     /// Returns whether the process that made this request is connected.
@@ -317,7 +317,12 @@ impl Peers {
     }
 
     /// Begins a new connection with `Hello`.
-    pub(super) fn on_connected(&mut self, core: &mut Core, pair: &mut Pairing, peer: Incarnation) {
+    pub(super) fn on_connected(
+        &mut self,
+        core: &mut Core,
+        pair: &mut PairController,
+        peer: Incarnation,
+    ) {
         self.connected.insert(peer);
         pair.on_partner_connected(core);
         if core.rules.hold(Rule::SettingsAgain) {
@@ -325,7 +330,7 @@ impl Peers {
             self.settings.send_password_paths(peer, &mut core.effects.sends);
         }
         core.info.refused_peers.remove(&peer);
-        self.has_seen_unknown = false;
+        self.has_seen_unknown_member = false;
         core.view_is_stale = true;
         Self::send_hello(core, peer);
         let has_majority = core.node.conf_state().is_majority(|voter| self.reaches(core, voter));
@@ -335,16 +340,15 @@ impl Peers {
             core.node.campaign_soon();
         }
         if core.node.leader() == Some(peer) {
-            self.keepalive_at = core.now.monotonic;
+            self.next_keepalive_at = core.now.monotonic;
         }
     }
 
     fn send_hello(core: &mut Core, to: Incarnation) {
         let index = core.node.matched(to).unwrap_or_default();
-        let (last, you_acked) =
+        let (last, receiver_acked) =
             (core.node.last_position(), LogPosition { index, term: core.node.term() });
-        let message =
-            PeerMessage::Hello { boot: core.parameters.boot, last, receiver_acked: you_acked };
+        let message = PeerMessage::Hello { boot: core.parameters.boot, last, receiver_acked };
         core.effects.sends.push(ToPeer { to, message });
     }
 
@@ -352,7 +356,7 @@ impl Peers {
     pub(super) fn on_disconnected(
         &mut self,
         core: &mut Core,
-        pair: &mut Pairing,
+        pair: &mut PairController,
         peer: Incarnation,
     ) {
         pair.on_peer_disconnected(core, self, peer);
@@ -372,7 +376,7 @@ impl Peers {
         core: &mut Core,
         peer: Incarnation,
         boot: Boot,
-        you_acked: LogPosition,
+        receiver_acked: LogPosition,
     ) {
         self.boots.insert(peer, boot.counter);
         let known = core.state.member(peer).map(|member| member.boot);
@@ -389,9 +393,9 @@ impl Peers {
         }
         // A position from an earlier term does not count: the leader of this term may have replaced
         // those entries.
-        let is_current = you_acked.term >= core.node.term();
-        if is_current && you_acked.index > core.node.last_index() {
-            let (acked, last) = (you_acked.index, core.node.last_index());
+        let is_current = receiver_acked.term >= core.node.term();
+        if is_current && receiver_acked.index > core.node.last_index() {
+            let (acked, last) = (receiver_acked.index, core.node.last_index());
             Self::on_stale_disk_claim(
                 core,
                 &format!(
@@ -404,16 +408,21 @@ impl Peers {
 
     /// Publishes the results of a step: the applied entries to the leader, the lease to readers,
     /// and the members to the transport.
-    pub(super) fn publish(&mut self, core: &mut Core, pair: &Pairing, own: MemberCondition) {
+    pub(super) fn publish(
+        &mut self,
+        core: &mut Core,
+        pair: &PairController,
+        condition: MemberCondition,
+    ) {
         if let Some(list) = &mut core.effects.peers {
             list.at = core.applied;
         }
-        self.is_idle = Self::may_sleep(core, pair, own);
-        self.send_keepalive(core, own);
+        self.is_idle = Self::may_sleep(core, pair, condition);
+        self.send_keepalive(core, condition);
         self.announce_stored(core);
         self.send_deferred_commits(core);
-        self.send_receipt(core, own);
-        let lease = self.lease(core, own);
+        self.send_receipt(core, condition);
+        let lease = self.lease(core, condition);
         if self.published_lease != Some(lease) {
             self.published_lease = Some(lease);
             core.effects.lease = Some(lease);
@@ -427,8 +436,8 @@ impl Peers {
         if self.missed_commit.take_if(|missed| core.applied >= *missed).is_some() {
             core.view_is_stale = true;
         }
-        self.update_stuck_since(core);
-        if self.is_alone {
+        self.update_quorum_full_since(core);
+        if self.is_standalone {
             return;
         }
         if core.applied > self.reported_applied
@@ -444,11 +453,11 @@ impl Peers {
 
     /// Handles a change of the members or of the feature level: finds out whether there are others,
     /// and passes the new list to the transport.
-    pub(super) fn on_members_changed(&mut self, core: &mut Core, pair: &mut Pairing) {
+    pub(super) fn on_members_changed(&mut self, core: &mut Core, pair: &mut PairController) {
         self.reset_address_expiry(core);
         let conf = core.node.conf_state();
         let own = core.parameters.incarnation;
-        self.is_alone = conf.voters == [own] && conf.learners.is_empty() && !conf.is_joint();
+        self.is_standalone = conf.voters == [own] && conf.learners.is_empty() && !conf.is_joint();
         pair.update_partner(core);
         // `publish` sets the index at the end of this step.
         let mut list = MemberList::from_state(&core.state, LogIndex(0));
@@ -466,16 +475,16 @@ impl Peers {
         self.followers.clear();
         self.log_ends.clear();
         self.preferences = leader_preference::Preferences::default();
-        self.unaudited.clear();
+        self.unaudited_changes.clear();
         self.disks_full.clear();
-        self.keepalive_at = core.now.monotonic;
+        self.next_keepalive_at = core.now.monotonic;
         self.reported_applied = LogIndex(0);
     }
 
     /// Records that a member was removed.
     pub(super) fn forget_peer(&mut self, now: Now, peer: Incarnation) {
         self.connected.remove(&peer);
-        self.removed.retain(|_, at| now.monotonic < lease_expiry(*at));
-        self.removed.insert(peer, now.monotonic);
+        self.removed_members.retain(|_, at| now.monotonic < lease_expiry(*at));
+        self.removed_members.insert(peer, now.monotonic);
     }
 }

@@ -25,7 +25,7 @@ pub(super) struct Receipts {
     /// The time until which this member expects further reads without a session.
     read_until: Timestamp,
     /// For each member: a message with a new commit index, and the time at which it is due.
-    deferred: BTreeMap<Incarnation, (Timestamp, PeerMessage)>,
+    deferred_commits: BTreeMap<Incarnation, (Timestamp, PeerMessage)>,
 }
 
 impl Receipts {
@@ -37,7 +37,7 @@ impl Receipts {
 
     /// Drops a deferred message, because newer entries bring the commit index to the member.
     pub(super) fn drop_deferred(&mut self, member: Incarnation) {
-        self.deferred.remove(&member);
+        self.deferred_commits.remove(&member);
     }
 }
 
@@ -49,10 +49,11 @@ impl Peers {
 
     /// Sends a receipt for the new entries that have a preview, if this member may. The lease must be
     /// published first.
-    pub(super) fn send_receipt(&mut self, core: &mut Core, own: MemberCondition) {
+    pub(super) fn send_receipt(&mut self, core: &mut Core, condition: MemberCondition) {
         let Some(Position { index, term }) = core.previews.last() else { return };
         let is_new = index > self.reported_applied && term == core.node.term();
-        let Some(to) = core.node.leader().filter(|_| is_new && self.gives_receipts(core, own))
+        let Some(to) =
+            core.node.leader().filter(|_| is_new && self.gives_receipts(core, condition))
         else {
             return;
         };
@@ -64,15 +65,16 @@ impl Peers {
     }
 
     /// Returns whether this member gives receipts now.
-    pub(in crate::agent) fn gives_receipts(&self, core: &Core, own: MemberCondition) -> bool {
+    pub(in crate::agent) fn gives_receipts(&self, core: &Core, condition: MemberCondition) -> bool {
         let has_no_clients = core.origin.users.is_empty()
             && core.origin.oldest_pending.is_none()
             && core.now.monotonic >= self.receipts.read_until;
         let is_synchronous = core.state.policy == Policy::Synchronous;
         let has_lease = core.phase == Phase::Ready
-            && own.may_answer_reads
+            && condition.may_answer_reads
             && core.now.monotonic < self.lease_end;
-        let applies_soon = !own.has_long_write && !own.is_slow && !core.switchover.is_in_progress();
+        let applies_soon =
+            !condition.has_long_write && !condition.is_slow && !core.switchover.is_in_progress();
         !core.node.is_leader() && has_no_clients && is_synchronous && has_lease && applies_soon
     }
 
@@ -113,7 +115,7 @@ impl Peers {
     /// Defers a message with a new commit index briefly. The next entries often make it
     /// unnecessary, which saves a wake-up.
     pub(super) fn defer_commit(&mut self, core: &Core, to: Incarnation, message: PeerMessage) {
-        let deferred = &mut self.receipts.deferred;
+        let deferred = &mut self.receipts.deferred_commits;
         let earlier = deferred.get(&to).map(|(due, _)| *due);
         let due = earlier.unwrap_or(core.now.monotonic.plus_ms(COMMIT_DEFERRED_MS));
         deferred.insert(to, (due, message));
@@ -122,7 +124,7 @@ impl Peers {
     /// Sends the deferred messages that are due, or that another message would overtake. A
     /// validation request, for example, can depend on the commit.
     pub(super) fn send_deferred_commits(&mut self, core: &mut Core) {
-        self.receipts.deferred.retain(|to, (due, message)| {
+        self.receipts.deferred_commits.retain(|to, (due, message)| {
             let overtakes = |other: &ToPeer| other.to == *to && other.message.lane() == Lane::Bulk;
             let is_due = *due <= core.now.monotonic || core.effects.sends.iter().any(overtakes);
             if is_due {
@@ -135,12 +137,12 @@ impl Peers {
     /// Makes all deferred messages due.
     #[cfg(test)]
     pub(in crate::agent) fn flush_deferred_commits(&mut self, core: &mut Core) {
-        self.receipts.deferred.values_mut().for_each(|(due, _)| *due = Timestamp(0));
+        self.receipts.deferred_commits.values_mut().for_each(|(due, _)| *due = Timestamp(0));
         self.send_deferred_commits(core);
     }
 
     /// Returns when the next deferred message is due.
     pub(in crate::agent) fn deferred_commit_due(&self) -> Option<Timestamp> {
-        self.receipts.deferred.values().map(|(due, _)| *due).min()
+        self.receipts.deferred_commits.values().map(|(due, _)| *due).min()
     }
 }

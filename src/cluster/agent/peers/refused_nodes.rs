@@ -29,7 +29,7 @@ impl Peers {
     /// Records that a node with a certificate of this cluster was refused, because this node does
     /// not know its key.
     pub(in crate::agent) fn on_unknown_member(&mut self, core: &mut Core, stranger: Incarnation) {
-        if self.is_alone && !self.sees_only_unknown_members() {
+        if self.is_standalone && !self.sees_only_unknown_members() {
             logging::warn!(
                 %stranger,
                 "a node with a certificate of this cluster tried to connect as a member, but this \

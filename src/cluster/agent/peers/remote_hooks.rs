@@ -14,15 +14,15 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The reports of the members about their hooks.
 #[derive(Debug, Default)]
 pub(in crate::agent) struct RemoteHooks {
-    own: ActivityReport,
+    own_report: ActivityReport,
     sent_to: BTreeSet<Incarnation>,
     sent_at: Timestamp,
     /// The reports are kept while a member is away, because its applications can outlive its agent.
-    others: BTreeMap<Incarnation, ReceivedReport>,
+    peer_reports: BTreeMap<Incarnation, ReceivedReport>,
     /// The applications whose hooks have ended on another member since the last `take_ended_hooks`.
-    ended: BTreeSet<String>,
+    ended_hooks: BTreeSet<String>,
     /// The boot of the partner that the fence has ended. Its connection may still look open.
-    fenced: Option<(Incarnation, u64)>,
+    fenced_boot: Option<(Incarnation, u64)>,
 }
 
 #[derive(Debug, Default)]
@@ -36,12 +36,12 @@ struct ReceivedReport {
 impl RemoteHooks {
     /// Returns whether no member has reported anything.
     pub(in crate::agent) fn is_unused(&self) -> bool {
-        self.others.is_empty()
+        self.peer_reports.is_empty()
     }
 
     /// Returns whether an application with this name is active only on another member.
     pub(in crate::agent) fn is_active_only(&self, name: &str) -> bool {
-        self.others.values().any(|it| it.report.hooks.contains_key(name))
+        self.peer_reports.values().any(|it| it.report.hooks.contains_key(name))
     }
 
     pub(in crate::agent) fn on_report(
@@ -50,7 +50,7 @@ impl RemoteHooks {
         from: Incarnation,
         report: ActivityReport,
     ) {
-        let received = self.others.entry(from).or_default();
+        let received = self.peer_reports.entry(from).or_default();
         if report.serial < received.report.serial {
             return;
         }
@@ -59,7 +59,7 @@ impl RemoteHooks {
             if *hooks == HookState::MayRun {
                 received.maybe_running.insert(name.clone());
             } else {
-                self.ended.extend(received.maybe_running.take(name));
+                self.ended_hooks.extend(received.maybe_running.take(name));
             }
         }
 
@@ -72,17 +72,17 @@ impl RemoteHooks {
 impl Peers {
     /// Records that the fence has ended all hooks of the partner.
     pub(in crate::agent) fn end_hooks_of(&mut self, partner: Incarnation) {
-        self.remote_hooks.fenced = self.boots.get(&partner).map(|boot| (partner, *boot));
-        if let Some(received) = self.remote_hooks.others.get_mut(&partner) {
+        self.remote_hooks.fenced_boot = self.boots.get(&partner).map(|boot| (partner, *boot));
+        if let Some(received) = self.remote_hooks.peer_reports.get_mut(&partner) {
             received.report.hooks.values_mut().for_each(|hooks| *hooks = HookState::Idle);
-            self.remote_hooks.ended.append(&mut received.maybe_running);
+            self.remote_hooks.ended_hooks.append(&mut received.maybe_running);
         }
     }
 
     /// Returns the applications whose hooks have ended on another member since the last call. A member
     /// that has left during its last hook never reports its end, so that is assumed after a timeout.
     pub(in crate::agent) fn take_ended_hooks(&mut self, now: Timestamp) -> BTreeSet<String> {
-        let RemoteHooks { others, ended, .. } = &mut self.remote_hooks;
+        let RemoteHooks { peer_reports: others, ended_hooks: ended, .. } = &mut self.remote_hooks;
         for (member, received) in others {
             let has_left = !self.connected.contains(member) && !received.report.is_active;
             if has_left && now.ms_since(received.at) >= PARTICIPANT_DEADLINE_MS {
@@ -108,8 +108,8 @@ impl Peers {
                 && (self.connected.contains(member) || has_just_left)
         };
         let has_not_reported = |member: &Incarnation| {
-            let received = self.remote_hooks.others.get(member);
-            let is_fenced = self.remote_hooks.fenced.is_some_and(|(fenced, boot)| {
+            let received = self.remote_hooks.peer_reports.get(member);
+            let is_fenced = self.remote_hooks.fenced_boot.is_some_and(|(fenced, boot)| {
                 fenced == *member && self.boots.get(member) == Some(&boot)
             });
             may_have_led_last(core, *member)
@@ -117,7 +117,7 @@ impl Peers {
                 && received.is_none_or(|it| it.report.term < core.node.term())
         };
 
-        self.remote_hooks.others.iter().any(has_open_hook)
+        self.remote_hooks.peer_reports.iter().any(has_open_hook)
             || self.connected.iter().any(has_not_reported)
     }
 
@@ -130,24 +130,24 @@ impl Peers {
         let (now, term) = (core.now.monotonic, core.node.term());
         let is_active = self.tenures.current.is_some();
         let repeats = now.ms_since(self.remote_hooks.sent_at) >= LINKS_REPORT_MS
-            && self.may_repeat(core, self.remote_hooks.sent_at);
+            && self.is_resend_due(core, self.remote_hooks.sent_at);
         let receivers = BTreeSet::from_iter(self.started_members(&core.state));
 
         let remote = &mut self.remote_hooks;
-        let report = ActivityReport { serial: remote.own.serial, term, is_active, hooks };
-        if report != remote.own || repeats {
-            remote.own = report;
-            remote.own.serial.advance(core.parameters.boot.counter);
+        let report = ActivityReport { serial: remote.own_report.serial, term, is_active, hooks };
+        if report != remote.own_report || repeats {
+            remote.own_report = report;
+            remote.own_report.serial.advance(core.parameters.boot.counter);
             remote.sent_to.clear();
             remote.sent_at = now;
         }
 
         for to in receivers.difference(&remote.sent_to).copied() {
-            let message = PeerMessage::Activity(remote.own.clone());
+            let message = PeerMessage::Activity(remote.own_report.clone());
             core.effects.sends.push(ToPeer { to, message });
         }
         remote.sent_to = receivers;
-        remote.others.retain(|member, _| {
+        remote.peer_reports.retain(|member, _| {
             core.state.member(*member).is_some() || member.0 >= core.state.next_incarnation
         });
     }

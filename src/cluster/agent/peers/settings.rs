@@ -25,11 +25,11 @@ pub(super) const ABSENT_CAPACITY: &str = "memory of an absent member";
 /// The settings of the connected members, and the members to which this one has sent its own.
 #[derive(Debug, Default)]
 pub(in crate::agent) struct SettingsExchange {
-    own: CommonSettings,
+    own_settings: CommonSettings,
     sent_to: BTreeSet<Incarnation>,
     /// The member that `resend_to_next` has chosen last.
     last_resent: Option<Incarnation>,
-    others: BTreeMap<Incarnation, CommonSettings>,
+    peer_settings: BTreeMap<Incarnation, CommonSettings>,
     differences: Arc<BTreeMap<Incarnation, SettingDifferences>>,
     /// The info of all members, including this one. It is kept while a member is away.
     member_info: Arc<BTreeMap<Incarnation, MemberInfo>>,
@@ -83,8 +83,8 @@ impl SettingsExchange {
 
     /// Sends a member the paths of passwords at once, because it is about to serve clients.
     pub(super) fn send_password_paths(&self, to: Incarnation, sends: &mut Vec<ToPeer>) {
-        if decode_member_info(&self.own).password_leaf.is_some() {
-            sends.push(ToPeer { to, message: PeerMessage::Settings(self.own.clone()) });
+        if decode_member_info(&self.own_settings).password_leaf.is_some() {
+            sends.push(ToPeer { to, message: PeerMessage::Settings(self.own_settings.clone()) });
         }
     }
 
@@ -108,7 +108,7 @@ impl SettingsExchange {
             self.capacities.entry(member).or_insert(bytes);
         }
 
-        self.others.insert(from, settings);
+        self.peer_settings.insert(from, settings);
     }
 
     /// Returns the value for `ABSENT_CAPACITY`, if it is known of one of these members.
@@ -154,18 +154,20 @@ impl SettingsExchange {
         connected: &BTreeSet<Incarnation>,
         sends: &mut Vec<ToPeer>,
     ) -> bool {
-        if own != self.own {
-            (self.own, self.sent_to) = (own, BTreeSet::new());
+        if own != self.own_settings {
+            (self.own_settings, self.sent_to) = (own, BTreeSet::new());
         }
-        self.others.retain(|member, _| connected.contains(member));
-        let message_to =
-            |to: &Incarnation| ToPeer { to: *to, message: PeerMessage::Settings(self.own.clone()) };
+        self.peer_settings.retain(|member, _| connected.contains(member));
+        let message_to = |to: &Incarnation| ToPeer {
+            to: *to,
+            message: PeerMessage::Settings(self.own_settings.clone()),
+        };
         sends.extend(connected.difference(&self.sent_to).map(message_to));
         self.sent_to.extend(connected);
         let differences = self
-            .others
+            .peer_settings
             .iter()
-            .filter_map(|(it, other)| Some((*it, difference(&self.own, other, level)?)));
+            .filter_map(|(it, other)| Some((*it, difference(&self.own_settings, other, level)?)));
         std::mem::replace(&mut self.differences, Arc::new(differences.collect()))
             != self.differences
     }

@@ -25,7 +25,9 @@ impl Peers {
         let is_fit = |voter| self.is_fit_now(core, voter);
         let has_better_rival = |voter| {
             let mut able = rivals.iter().filter(|rival| is_fit(**rival) || !is_fit(voter));
-            able.any(|rival| *rival != voter && self.compare(core, *rival, voter).is_preferable())
+            able.any(|rival| {
+                *rival != voter && self.compare_as_leaders(core, *rival, voter).is_preferable()
+            })
         };
         core.node.best_voter_where(|it| may_lead(it) && !has_better_rival(it)).or(Some(best_log))
     }
@@ -39,7 +41,7 @@ impl Peers {
     /// Returns whether this voter's applications are healthy enough for a transfer for links or preference.
     pub(super) fn is_equally_healthy(&self, core: &Core, voter: Incarnation) -> bool {
         if self.applications.is_fitness_changing(voter)
-            || self.leader_failures.expected(voter).is_some()
+            || self.leader_failures.expected_backlog(voter).is_some()
         {
             return false;
         }
@@ -48,11 +50,11 @@ impl Peers {
         let own = core.parameters.incarnation;
         !self.applications.has_failure(voter)
             || !self.applications.unapplied(own).is_down()
-                && self.compare(core, voter, own).loses == Shortfall::None
+                && self.compare_as_leaders(core, voter, own).loses == Shortfall::None
     }
 
     /// Compares two members as leaders.
-    pub(in crate::agent) fn compare(
+    pub(in crate::agent) fn compare_as_leaders(
         &self,
         core: &Core,
         one: Incarnation,
@@ -74,7 +76,9 @@ impl Peers {
     ) -> DeviceBacklog {
         let mut unapplied = self.applications.unapplied(member);
         let is_follower = member != core.parameters.incarnation;
-        if let Some(expected) = self.leader_failures.expected(member).filter(|_| is_follower) {
+        if let Some(expected) =
+            self.leader_failures.expected_backlog(member).filter(|_| is_follower)
+        {
             unapplied.add(expected);
         }
         unapplied

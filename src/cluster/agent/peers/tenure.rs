@@ -2,7 +2,7 @@
 
 use super::virtual_ip::{address_permit_ms, is_permit_denied};
 use crate::agent::core::Core;
-use crate::agent::pair::Pairing;
+use crate::agent::pair::PairController;
 use crate::agent::peers::Peers;
 use crate::limits::ATTEND_REPORT_MS;
 use quorate_model::base::ids::Term;
@@ -35,7 +35,7 @@ impl Peers {
     pub(in crate::agent) fn renew_tenure(
         &mut self,
         core: &mut Core,
-        pair: &Pairing,
+        pair: &PairController,
     ) -> Option<Tenure> {
         let (now, term) = (core.now.monotonic, core.node.term());
         let earlier = self.tenures.current;
@@ -59,9 +59,9 @@ impl Peers {
         self.tenures.current
     }
 
-    fn permit_end(&mut self, core: &mut Core, pair: &Pairing) -> Option<Timestamp> {
+    fn permit_end(&mut self, core: &mut Core, pair: &PairController) -> Option<Timestamp> {
         let now = core.now.monotonic;
-        if self.is_alone && !core.parameters.has_peer_listener {
+        if self.is_standalone && !core.parameters.has_peer_listener {
             return Some(FOREVER);
         }
 
@@ -74,7 +74,7 @@ impl Peers {
 
         match address_permit_ms(core, self, pair) {
             0 => None,
-            _ if self.is_alone => Some(FOREVER),
+            _ if self.is_standalone => Some(FOREVER),
             permit_ms => Some(now.plus_ms(permit_ms)),
         }
     }

@@ -2,11 +2,11 @@
 
 mod expiry;
 
-use self::expiry::{AddressExpiry, UNGATED_MS};
+use self::expiry::{AddressExpiry, UNGATED_EXPIRY_MS};
 use crate::agent::core::{Core, Phase};
 use crate::agent::effects::ToPeer;
 use crate::agent::event::{Answer, ReplyTo};
-use crate::agent::pair::Pairing;
+use crate::agent::pair::PairController;
 use crate::agent::peers::Peers;
 use crate::limits::{ADDRESS_MISSED_MS, GATE_CLOSED_MS};
 use crate::replication::message::PeerMessage;
@@ -29,7 +29,7 @@ pub(in crate::agent) struct VirtualIpState {
     /// The latest term whose addresses, and those of all earlier terms, are released for good.
     vacated_term: Option<Term>,
     /// The time of the last report that said that the addresses can be set.
-    able_at: Timestamp,
+    last_able_at: Timestamp,
     /// True if this member has handed over to an unfit voter since then.
     has_handed_over: bool,
     /// True if this card of a pair has supported no other leader since its last permit as the leader.
@@ -44,8 +44,8 @@ pub(in crate::agent) struct VirtualIpState {
 }
 
 impl VirtualIpState {
-    pub(super) fn new(vacated: Option<Term>) -> Self {
-        Self { vacated_term: vacated, ..Self::default() }
+    pub(super) fn new(vacated_term: Option<Term>) -> Self {
+        Self { vacated_term, ..Self::default() }
     }
 
     pub(in crate::agent) fn may_hold(&self) -> bool {
@@ -65,7 +65,7 @@ impl VirtualIpState {
     }
 
     /// Returns the latest term that is vacated if this agent ends now.
-    pub(in crate::agent) fn vacated_at_end(&self) -> Option<Term> {
+    pub(in crate::agent) fn vacated_term_at_exit(&self) -> Option<Term> {
         self.vacated_term.max(self.cleared_term.filter(|_| !self.may_hold))
     }
 
@@ -80,14 +80,15 @@ impl VirtualIpState {
     pub(super) fn is_missing_addresses(&self, core: &Core) -> bool {
         let claim = self.claim(true);
         let unheld_ms = core.now.monotonic.ms_since(self.held_at.max(core.head.elected_at()));
-        let is_overdue = core.node.is_leader() && unheld_ms >= UNGATED_MS + ADDRESS_MISSED_MS;
+        let is_overdue =
+            core.node.is_leader() && unheld_ms >= UNGATED_EXPIRY_MS + ADDRESS_MISSED_MS;
 
         !claim.can_hold || claim.configured.is_empty() || is_overdue
     }
 
     /// Returns the addresses that this member would hold as the leader, if they are known.
-    pub(super) fn configured(&self, is_attended: bool) -> Option<String> {
-        let list = if is_attended { self.report.as_ref()?.configured.as_deref()? } else { "" };
+    pub(super) fn configured_addresses(&self, needs_helper: bool) -> Option<String> {
+        let list = if needs_helper { self.report.as_ref()?.configured.as_deref()? } else { "" };
         Some(format!("[{list}]"))
     }
 }
@@ -97,7 +98,7 @@ impl Peers {
     pub(in crate::agent) fn on_vip_report(
         &mut self,
         core: &mut Core,
-        pair: &mut Pairing,
+        pair: &mut PairController,
         reply: ReplyTo,
         report: Option<HelperReport>,
     ) {
@@ -124,7 +125,7 @@ impl Peers {
         if let Some(report) = &address.report {
             address.may_hold = permit_ms > 0 || report.held.is_some();
             if report.trouble.is_none_or(|it| it == HelperProblem::CheckFails) {
-                (address.able_at, address.has_handed_over) = (core.now.monotonic, false);
+                (address.last_able_at, address.has_handed_over) = (core.now.monotonic, false);
             }
         }
         self.vacate_address(core);
@@ -147,7 +148,7 @@ impl Peers {
 
     /// Tracks whether the partner may have become the leader. Of two members, neither does so
     /// without the vote of the other, or without resetting it (VA7).
-    pub(in crate::agent) fn track_rival_leader(&mut self, core: &Core, pair: &Pairing) {
+    pub(in crate::agent) fn track_rival_leader(&mut self, core: &Core, pair: &PairController) {
         let may_have_rival = pair.partner_in_pair(core).is_none()
             || !core.node.is_voter()
             || core.node.supports_another();
@@ -169,13 +170,14 @@ impl Peers {
     pub(in crate::agent) fn has_no_addresses(&self, core: &Core) -> bool {
         let mut members = self.settings.member_info().iter();
         members.any(|(member, info)| info.can_hold_addresses && self.connected.contains(member))
-            && self.virtual_ip.configured(core.parameters.needs_vip_helper).as_deref() == Some("[]")
+            && self.virtual_ip.configured_addresses(core.parameters.needs_vip_helper).as_deref()
+                == Some("[]")
     }
 
     /// Returns the next voter in round-robin order, once, if this leader cannot hold the addresses.
     /// That voter is not fit either, but it may be able to hold them (VA5).
     pub(in crate::agent) fn take_fallback_successor(&mut self, core: &Core) -> Option<Incarnation> {
-        let VirtualIpState { able_at, has_handed_over, .. } = self.virtual_ip;
+        let VirtualIpState { last_able_at: able_at, has_handed_over, .. } = self.virtual_ip;
         let missed_ms = core.now.monotonic.ms_since(able_at.max(core.head.elected_at()));
         if self.vip_problem(core).is_none() || has_handed_over || missed_ms < ADDRESS_MISSED_MS {
             return None;
@@ -205,7 +207,7 @@ impl Peers {
 }
 
 /// Returns for how many milliseconds the addresses may be set from now on (VA1, VA2, VA7, VA9).
-pub(super) fn address_permit_ms(core: &mut Core, peers: &mut Peers, pair: &Pairing) -> u64 {
+pub(super) fn address_permit_ms(core: &mut Core, peers: &mut Peers, pair: &PairController) -> u64 {
     if is_permit_denied(core, peers, pair) {
         return 0;
     }
@@ -219,11 +221,11 @@ pub(super) fn address_permit_ms(core: &mut Core, peers: &mut Peers, pair: &Pairi
     }
 
     let Some(term) = core.leading_term() else { return 0 };
-    let is_vacated = peers.virtual_ip.vacated_term.is_some_and(|vacated| {
-        vacated.0.saturating_add(1) >= term.0 || !core.rules.hold(Rule::EachTermVacates)
+    let is_vacated = peers.virtual_ip.vacated_term.is_some_and(|vacated_term| {
+        vacated_term.0.saturating_add(1) >= term.0 || !core.rules.hold(Rule::EachTermVacates)
     });
     let have_expired = peers.virtual_ip.cleared_term == Some(term)
-        || core.now.monotonic.ms_since(core.head.elected_at()) >= UNGATED_MS
+        || core.now.monotonic.ms_since(core.head.elected_at()) >= UNGATED_EXPIRY_MS
         || peers.have_addresses_expired(core, term);
     if !is_vacated && !have_expired && core.rules.hold(Rule::AddressOutlasted) {
         peers.query_expiry(core, term);
@@ -242,14 +244,14 @@ pub(super) fn address_permit_ms(core: &mut Core, peers: &mut Peers, pair: &Pairi
 }
 
 /// Returns whether this member gets no permit, even if it leads.
-pub(super) fn is_permit_denied(core: &Core, peers: &mut Peers, pair: &Pairing) -> bool {
+pub(super) fn is_permit_denied(core: &Core, peers: &mut Peers, pair: &PairController) -> bool {
     core.phase != Phase::Ready
         || core.switchover.is_decided()
-        || yields_addresses(core, peers, pair)
+        || update_address_yield(core, peers, pair)
 }
 
 /// Returns whether the older card of a split pair (P8), or a second cluster (T11), keeps the addresses.
-fn yields_addresses(core: &Core, peers: &mut Peers, pair: &Pairing) -> bool {
+fn update_address_yield(core: &Core, peers: &mut Peers, pair: &PairController) -> bool {
     let now = core.now.monotonic;
     let is_older = |partner: Incarnation| {
         partner < core.parameters.incarnation && peers.reaches(core, partner)

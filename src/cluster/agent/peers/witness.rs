@@ -38,8 +38,9 @@ impl AgentContext {
         };
         let successor = is_witness.then(|| self.peers.best_voter(self, is_fit)).flatten();
         // Without a successor, clients would wait for a leader that never decides.
-        let abstains = is_witness && (successor.is_none() || !self.rules.hold(Rule::WitnessStands));
-        self.node.set_witnesses(witnesses, abstains);
+        let must_not_campaign =
+            is_witness && (successor.is_none() || !self.rules.hold(Rule::WitnessStands));
+        self.node.set_witnesses(witnesses, must_not_campaign);
         let only_passes_log = is_witness && self.node.is_leader() && self.head.state().is_none();
         if !only_passes_log || self.node.transferring_to().is_some() {
             return;

@@ -14,19 +14,21 @@ use quorate_model::base::time::Timestamp;
 pub(super) struct AbandonedRequest {
     txid: TxId,
     /// The time of the next attempt to close it.
-    pub(super) due: Timestamp,
+    pub(super) retry_at: Timestamp,
 }
 
 impl SessionRole {
     pub(super) fn abandon(&mut self, ctx: &AgentContext, txid: TxId) {
         let due = ctx.now.monotonic.plus_ms(CLOSING_PAUSE_MS);
-        self.abandoned = Some(AbandonedRequest { txid, due });
+        self.abandoned_request = Some(AbandonedRequest { txid, retry_at: due });
     }
 
     /// Raises this node's sequence floor above the abandoned requests, unless a later request has done so.
     pub(super) fn close_abandoned(&mut self, ctx: &mut AgentContext) {
         let now = ctx.now.monotonic;
-        let Some(AbandonedRequest { txid, .. }) = self.abandoned.take_if(|it| now >= it.due) else {
+        let Some(AbandonedRequest { txid, .. }) =
+            self.abandoned_request.take_if(|it| now >= it.retry_at)
+        else {
             return;
         };
         if ctx.state.member(txid.incarnation).is_none_or(|own| txid.seq < own.floor) {

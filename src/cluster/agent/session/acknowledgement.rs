@@ -28,7 +28,7 @@ impl SessionRole {
         index: LogIndex,
         changes_data: bool,
     ) {
-        let waits = !ctx.peers.is_only_reader(ctx)
+        let must_wait = !ctx.peers.is_only_reader(ctx)
             && ctx.state.policy != Policy::Majority
             && ctx.rules.hold(Rule::MembersBeforeOk);
         let Some(pending) = self.pending.get_mut(&txid) else { return };
@@ -47,7 +47,7 @@ impl SessionRole {
         };
         let changes_logins =
             pending.request.content.changes_logins() && ctx.rules.hold(Rule::SignOutEverywhere);
-        if !waits
+        if !must_wait
             || pending.is_acknowledged
             || !changes_data && !is_lock && !is_shared && !changes_logins
         {

@@ -21,7 +21,7 @@ use smol_str::SmolStr;
 use std::collections::VecDeque;
 
 /// Logged if a change is too large to check at once whether it deletes hidden data.
-const NOT_KNOWN: &str = "unknown";
+const HIDDEN_DATA_UNKNOWN: &str = "unknown";
 
 /// Details of a change that are available only while its entry is being applied.
 #[derive(Clone, Copy)]
@@ -46,7 +46,7 @@ impl SessionRole {
         let own = (ctx.parameters.incarnation, ctx.parameters.boot.counter);
         let is_origin = txid.is_some_and(|txid| (txid.incarnation, txid.boot) == own);
         // A member can be elected before it is ready. Only a single node leads while it replays its log.
-        let leads = ctx.node.is_leader() && (ctx.phase == Phase::Ready || !ctx.peers.is_alone);
+        let leads = ctx.node.is_leader() && (ctx.phase == Phase::Ready || !ctx.peers.is_standalone);
         if !is_origin && !leads {
             return;
         }
@@ -86,15 +86,15 @@ impl SessionRole {
         }
     }
 
-    /// Logs the changes of an origin that is lost or far behind, except for the newest `kept` ones. If
+    /// Logs the changes of an origin that is lost or far behind, except for the newest `keep_count` ones. If
     /// the origin logs one of them, too, that change has two lines.
     pub(in crate::agent) fn audit_for_origin(
         &self,
         ctx: &mut AgentContext,
         origin: Incarnation,
-        kept: usize,
+        keep_count: usize,
     ) {
-        while unaudited_changes(ctx, origin).len() > kept
+        while unaudited_changes(ctx, origin).len() > keep_count
             && let Some(UnauditedChange { revision, txid, .. }) =
                 unaudited_changes(ctx, origin).pop_front()
         {
@@ -121,7 +121,7 @@ impl SessionRole {
 
         let steps = Steps::only(ctx.parameters.inline_steps_max);
         let Ok(rights) = requester.rights(&ctx.schema, &before.shared, &steps) else {
-            return Some(NOT_KNOWN);
+            return Some(HIDDEN_DATA_UNKNOWN);
         };
         let bytes_max = ctx.parameters.memory.rights();
         ctx.core.rights_cache.insert(identity, rights.as_ref(), bytes_max);
@@ -133,7 +133,7 @@ impl SessionRole {
             match rights.deletes_hidden([&old, &new], &steps) {
                 Ok(false) => {}
                 Ok(true) => return Some("deleted"),
-                Err(Stopped) => return Some(NOT_KNOWN),
+                Err(Stopped) => return Some(HIDDEN_DATA_UNKNOWN),
             }
         }
         None
@@ -225,7 +225,7 @@ fn unaudited_changes(
     origin: Incarnation,
 ) -> &mut VecDeque<UnauditedChange> {
     let applied = ctx.peers.applied_by(origin);
-    let changes = ctx.peers.unaudited.entry(origin).or_default();
+    let changes = ctx.peers.unaudited_changes.entry(origin).or_default();
     changes.drain(..changes.partition_point(|change| change.index <= applied));
     changes
 }

@@ -34,9 +34,9 @@ impl SessionRole {
         ctx: &AgentContext,
         name: Option<String>,
     ) -> Result<Control, RequestError> {
-        let member = known_member(ctx, name.as_ref().unwrap_or(&ctx.parameters.name))?;
+        let member = member_by_name(ctx, name.as_ref().unwrap_or(&ctx.parameters.name))?;
         if member == ctx.parameters.incarnation {
-            self.leaving.get_or_insert(LeaveReason::Permanent);
+            self.leave_reason.get_or_insert(LeaveReason::Permanent);
         }
         Ok(Control::Remove(member))
     }
@@ -100,7 +100,7 @@ impl SessionRole {
             ClusterRequest::FinishUpgrade => Control::FinishUpgrade,
             ClusterRequest::SwitchModels { on_loss } => Control::SwitchModels(on_loss),
             ClusterRequest::SetRole { member, stays_learner } => {
-                Control::Role { member: known_member(ctx, &member)?, stays_learner }
+                Control::Role { member: member_by_name(ctx, &member)?, stays_learner }
             }
             ClusterRequest::RememberSite { site, left_addresses } => {
                 Control::Site(site, left_addresses)
@@ -132,13 +132,13 @@ impl SessionRole {
             }
             // A card replaces its previous incarnation when it joins again (G2).
             ClusterRequest::FactoryReset
-                if ctx.peers.is_alone || ctx.pair.is_partner_absent(ctx, &ctx.peers) =>
+                if ctx.peers.is_standalone || ctx.pair.is_partner_absent(ctx, &ctx.peers) =>
             {
                 self.reset_to_factory(ctx);
                 return Ok(Some(Answer::Ok));
             }
             ClusterRequest::FactoryReset => {
-                self.leaving = Some(LeaveReason::FactoryReset);
+                self.leave_reason = Some(LeaveReason::FactoryReset);
                 Control::Remove(ctx.parameters.incarnation)
             }
             ClusterRequest::Outcome { transaction } => {
@@ -211,7 +211,7 @@ impl SessionRole {
         from: RequestSender,
         request: &ClusterRequest,
     ) -> Result<(), RequestError> {
-        let session = self.open.get(&from.session.id);
+        let session = self.open_sessions.get(&from.session.id);
         let session = session.ok_or_else(|| errors::operation_failed("the session is over"))?;
         let is_query = matches!(request, ClusterRequest::Outcome { .. });
         let rpc = || ctx.schema.rpc(Some(NAMESPACE), request.name()).found();
@@ -361,13 +361,13 @@ impl SessionRole {
 
     /// Returns the lowest session-id that is open, or the next one that this node will assign.
     pub(super) fn lowest_session(&self) -> SessionId {
-        let next = SessionId(self.ids.start);
-        self.open.keys().next().copied().map_or(next, |lowest| lowest.min(next))
+        let next = SessionId(self.free_ids.start);
+        self.open_sessions.keys().next().copied().map_or(next, |lowest| lowest.min(next))
     }
 }
 
 fn transfer_request(ctx: &AgentContext, to: Option<String>) -> Result<Control, RequestError> {
-    let target = to.map(|name| known_member(ctx, &name)).transpose()?;
+    let target = to.map(|name| member_by_name(ctx, &name)).transpose()?;
     match target.or_else(|| next_leader(ctx)) {
         Some(member) => Ok(Control::Transfer(member)),
         None => Err(errors::operation_failed("no other voter can become the leader")),
@@ -399,7 +399,7 @@ fn next_leader(ctx: &AgentContext) -> Option<Incarnation> {
     ctx.node.is_voter().then_some(ctx.parameters.incarnation)
 }
 
-fn known_member(ctx: &AgentContext, name: &str) -> Result<Incarnation, RequestError> {
+fn member_by_name(ctx: &AgentContext, name: &str) -> Result<Incarnation, RequestError> {
     let member = ctx.state.member_named(name).map(|member| member.incarnation);
     member.ok_or_else(|| errors::no_member(name, &ctx.state))
 }

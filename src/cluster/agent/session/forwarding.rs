@@ -43,10 +43,10 @@ impl SessionRole {
 
         let is_new = pending.term == Term(0);
         // A follower's information about the disks may be stale, so it lets the leader decide.
-        let is_stuck = leads && ctx.peers.stuck_since.is_some();
-        let lacks_space = (is_stuck || ctx.node.lacks_space())
+        let is_quorum_full = leads && ctx.peers.quorum_full_since.is_some();
+        let lacks_space = (is_quorum_full || ctx.node.lacks_space())
             && pending.request.needs_disk_space()
-            || is_stuck && pending.request.is_command();
+            || is_quorum_full && pending.request.is_command();
         if is_new && lacks_space {
             return self.finish_with_errors(ctx, txid, vec![errors::storage_full()]);
         }
@@ -164,21 +164,21 @@ impl SessionRole {
 
         let now = ctx.now.monotonic;
         let full_since = ctx.node.lacks_space().then_some(Timestamp::default());
-        let full_since = full_since.or(ctx.peers.stuck_since);
-        let alone_since = ctx.leaderless_since.or(full_since);
+        let full_since = full_since.or(ctx.peers.quorum_full_since);
+        let blocked_since = ctx.leaderless_since.or(full_since);
         let has_idempotency_key =
             |pending: &PendingRequest| pending.request.header.transaction.is_some();
-        let waited = |pending: &PendingRequest| {
-            alone_since.is_some_and(|since| {
+        let has_timed_out = |pending: &PendingRequest| {
+            blocked_since.is_some_and(|since| {
                 now.ms_since(since.max(pending.created_at)) >= NO_LEADER_WAIT_MS
             })
         };
         let is_due = |pending: &PendingRequest| match pending.stage {
             PendingStage::Undecided => {
-                waited(pending) || now.ms_since(pending.sent_at) >= pending.resend_ms
+                has_timed_out(pending) || now.ms_since(pending.sent_at) >= pending.resend_ms
             }
             PendingStage::Applied(_, until) => now >= until,
-            PendingStage::Unchanged(_) => full_since.is_some() && waited(pending),
+            PendingStage::Unchanged(_) => full_since.is_some() && has_timed_out(pending),
         };
         let due: Vec<TxId> =
             self.pending.iter().filter(|(_, own)| is_due(own)).map(|(txid, _)| *txid).collect();
@@ -188,7 +188,7 @@ impl SessionRole {
             };
             match pending.stage {
                 PendingStage::Undecided | PendingStage::Unchanged(_)
-                    if waited(pending) && pending.reply.is_some() =>
+                    if has_timed_out(pending) && pending.reply.is_some() =>
                 {
                     let error = match pending.term {
                         // With an idempotency key, an earlier attempt may still be committed.
@@ -230,12 +230,12 @@ impl SessionRole {
 
     /// Returns when the next pending request must be resent or times out.
     pub(in crate::agent) fn pending_due(&self, ctx: &AgentContext) -> Option<Timestamp> {
-        let alone = ctx.peers.is_alone;
+        let is_standalone = ctx.peers.is_standalone;
         let due = |pending: &PendingRequest| match pending.stage {
             // In a cluster of one, a request that is in the log cannot get lost. A request that the
             // leader has postponed is sent again.
             PendingStage::Undecided
-                if alone && matches!(pending.request.content, RequestContent::Logged) =>
+                if is_standalone && matches!(pending.request.content, RequestContent::Logged) =>
             {
                 None
             }
@@ -243,7 +243,7 @@ impl SessionRole {
             PendingStage::Applied(_, until) => Some(until.plus_ms(ACK_REPORT_MS)),
             PendingStage::Unchanged(_) => None,
         };
-        let closing = self.abandoned.as_ref().map(|it| it.due);
+        let closing = self.abandoned_request.as_ref().map(|it| it.retry_at);
         self.pending.values().filter_map(due).chain(closing).min()
     }
 }

@@ -27,9 +27,9 @@ use quorate_model::request::error::RequestError;
 #[derive(Debug)]
 pub(super) struct PendingKill {
     session: SessionKey,
-    by: RequestSender,
+    requester: RequestSender,
     /// The time until which the request waits for the answer of the member.
-    until: Timestamp,
+    deadline: Timestamp,
 }
 
 impl SessionRole {
@@ -53,7 +53,7 @@ impl SessionRole {
         if target == by.session.id {
             return Err(errors::invalid_value("a session cannot kill itself; use close-session"));
         }
-        if self.open.contains_key(&target) {
+        if self.open_sessions.contains_key(&target) {
             ctx.effects.session_ends.push(SessionClose {
                 session: target,
                 cause: EndCause::Killed(Some(by.session.id)),
@@ -66,12 +66,12 @@ impl SessionRole {
         let is_remote = |session: &SessionKey| session.incarnation != ctx.parameters.incarnation;
         let session = known.filter(is_remote).ok_or_else(|| errors::no_session(target))?;
         let until = ctx.now.monotonic.plus_ms(SESSION_QUERY_MS);
-        let kill = PendingKill { session, by, until };
+        let kill = PendingKill { session, requester: by, deadline: until };
         let to = session.incarnation;
         if ctx.peers.connected().contains(&to) {
             let message = PeerMessage::SessionQuery { session };
             ctx.effects.sends.push(ToPeer { to, message });
-            self.kills.push(kill);
+            self.pending_kills.push(kill);
         } else {
             self.kill_without_answer(ctx, &kill);
         }
@@ -81,7 +81,7 @@ impl SessionRole {
     /// Continues without an answer from the member of the session: requests the end of the session,
     /// or refuses the request if the session has an early id.
     fn kill_without_answer(&mut self, ctx: &mut AgentContext, kill: &PendingKill) {
-        let PendingKill { session, by, .. } = kill;
+        let PendingKill { session, requester: by, .. } = kill;
         if session.id.0 < FIRST_EARLY_ID {
             return self.request_session_end(ctx, kill);
         }
@@ -95,7 +95,7 @@ impl SessionRole {
 
     fn request_session_end(&mut self, ctx: &mut AgentContext, kill: &PendingKill) {
         let new_request =
-            self.session_request(ctx, kill.by, RequestContent::SessionEnd(kill.session));
+            self.session_request(ctx, kill.requester, RequestContent::SessionEnd(kill.session));
         self.submit(ctx, new_request);
     }
 
@@ -106,7 +106,7 @@ impl SessionRole {
         from: Incarnation,
         session: SessionKey,
     ) {
-        let is_open = self.open.contains_key(&session.id);
+        let is_open = self.open_sessions.contains_key(&session.id);
         if is_open && session_key(ctx, session.id) != session {
             // The query is about an earlier boot, because the log does not contain this boot yet.
             // So the other member cannot refer to the open session.
@@ -136,13 +136,13 @@ impl SessionRole {
             return;
         }
         let answered: Vec<PendingKill> =
-            self.kills.extract_if(.., |kill| kill.session == session).collect();
+            self.pending_kills.extract_if(.., |kill| kill.session == session).collect();
         for kill in answered {
             if open {
                 self.request_session_end(ctx, &kill);
             } else {
                 let error = errors::no_session(session.id);
-                ctx.answer(kill.by.reply, Answer::Errors(vec![error]));
+                ctx.answer(kill.requester.reply, Answer::Errors(vec![error]));
             }
         }
     }
@@ -154,26 +154,26 @@ impl SessionRole {
         member: Incarnation,
     ) {
         let unanswered: Vec<PendingKill> =
-            self.kills.extract_if(.., |kill| kill.session.incarnation == member).collect();
+            self.pending_kills.extract_if(.., |kill| kill.session.incarnation == member).collect();
         unanswered.iter().for_each(|kill| self.kill_without_answer(ctx, kill));
     }
 
     /// Continues without the answers that have not arrived in time.
     pub(in crate::agent) fn expire_kills(&mut self, ctx: &mut AgentContext) {
         let unanswered: Vec<PendingKill> =
-            self.kills.extract_if(.., |kill| kill.until <= ctx.now.monotonic).collect();
+            self.pending_kills.extract_if(.., |kill| kill.deadline <= ctx.now.monotonic).collect();
         unanswered.iter().for_each(|kill| self.kill_without_answer(ctx, kill));
     }
 
     /// Refuses all requests that wait for a member's answer.
     pub(super) fn refuse_kills(&mut self, ctx: &mut AgentContext, error: &RequestError) {
-        for kill in std::mem::take(&mut self.kills) {
-            ctx.answer(kill.by.reply, Answer::Errors(vec![error.clone()]));
+        for kill in std::mem::take(&mut self.pending_kills) {
+            ctx.answer(kill.requester.reply, Answer::Errors(vec![error.clone()]));
         }
     }
 
     /// Returns when the next query times out.
     pub(in crate::agent) fn kill_due(&self) -> Option<Timestamp> {
-        self.kills.iter().map(|kill| kill.until).min()
+        self.pending_kills.iter().map(|kill| kill.deadline).min()
     }
 }

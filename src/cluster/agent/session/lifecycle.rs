@@ -26,11 +26,11 @@ use std::collections::BTreeSet;
 #[derive(Debug, Default)]
 pub(super) struct EarlyIds {
     /// The last id that a session got.
-    last: u32,
+    last_id: u32,
     /// The sessions that have ended, but whose connections have not reported their end yet.
     ///
     /// Invariant: no new session gets one of these ids, because the late report would end it.
-    pub(in crate::agent) closing: BTreeSet<SessionId>,
+    pub(in crate::agent) closing_ids: BTreeSet<SessionId>,
 }
 
 /// An open session.
@@ -83,9 +83,9 @@ impl SessionRole {
     /// Takes over the newest block of session-ids. If it directly follows the current block, the
     /// rest of the current block is used too. Otherwise, that rest is dropped.
     pub(in crate::agent) fn take_session_ids(&mut self, ctx: &AgentContext) {
-        self.ids_requested = false;
+        self.is_id_block_requested = false;
         let Some(member) = ctx.state.member(ctx.parameters.incarnation) else { return };
-        let (newest, current) = (member.session_ids.clone(), &mut self.ids);
+        let (newest, current) = (member.session_ids.clone(), &mut self.free_ids);
         if newest.end != current.end {
             let follows = current.end == newest.start && current.start != 0;
             *current = if follows { current.start..newest.end } else { newest };
@@ -97,7 +97,7 @@ impl SessionRole {
     pub(in crate::agent) fn end_closed_sessions(&mut self, ctx: &mut AgentContext) {
         let own = ctx.parameters.incarnation;
         let boot = ctx.parameters.boot.counter;
-        let is_left = |session: &SessionKey| {
+        let is_leftover = |session: &SessionKey| {
             session.is_of(own, boot) && !ctx.origin.is_open(session.id) && !self.is_ending(*session)
         };
         // For sessions that another member has ended, this member must confirm that it sends no
@@ -108,7 +108,7 @@ impl SessionRole {
             unconfirmed.map(|(id, _)| SessionKey { incarnation: own, boot, id: *id })
         });
         let mut left: Vec<SessionKey> =
-            ctx.state.holders().chain(unconfirmed).filter(is_left).collect();
+            ctx.state.holders().chain(unconfirmed).filter(is_leftover).collect();
         left.sort_unstable();
         left.dedup();
         for session in left {
@@ -126,7 +126,7 @@ impl SessionRole {
     /// Returns whether a change with the idempotency key of the session's request is in the log
     /// that this member has applied.
     pub(super) fn is_key_applied(&self, ctx: &AgentContext, session: SessionKey) -> bool {
-        let open = self.open.get(&session.id);
+        let open = self.open_sessions.get(&session.id);
         let known = open.and_then(|open| {
             let key = open.transaction.as_ref()?;
             ctx.state.idempotency_keys.find(&open.client.identity.user, &key.name)
@@ -165,8 +165,8 @@ impl SessionRole {
     /// ended an id that no session has used yet, while this member was unreachable.
     fn next_session_id(&mut self, ctx: &AgentContext) -> Option<SessionId> {
         let is_free = |id: &SessionId| ctx.state.is_alive(session_key(ctx, *id));
-        let id = self.ids.clone().map(SessionId).find(is_free)?;
-        self.ids.start = id.0.saturating_add(1);
+        let id = self.free_ids.clone().map(SessionId).find(is_free)?;
+        self.free_ids.start = id.0.saturating_add(1);
         Some(id)
     }
 
@@ -174,7 +174,9 @@ impl SessionRole {
     /// that administrators can see the state and use the operations of the cluster (PROTOCOL M3).
     fn open_before_ready(&mut self, ctx: &mut AgentContext, reply: ReplyTo, client: Client) {
         let may_enter = client.transport.is_local() && client.admin;
-        if may_enter && self.open.range(SessionId(FIRST_EARLY_ID)..).count() < EARLY_SESSIONS_MAX {
+        if may_enter
+            && self.open_sessions.range(SessionId(FIRST_EARLY_ID)..).count() < EARLY_SESSIONS_MAX
+        {
             return self.open_with_early_id(ctx, reply, client);
         }
         ctx.answer(reply, Answer::Refused("the node is starting".to_owned()));
@@ -185,8 +187,8 @@ impl SessionRole {
     fn open_with_early_id(&mut self, ctx: &mut AgentContext, reply: ReplyTo, client: Client) {
         let is_free = |id: &SessionId| {
             let session = session_key(ctx, *id);
-            !self.open.contains_key(id)
-                && !self.early_ids.closing.contains(id)
+            !self.open_sessions.contains_key(id)
+                && !self.early_ids.closing_ids.contains(id)
                 && !self.has_open_request(session)
                 && !self.is_ending(session)
                 && !ctx.state.has_ended(session)
@@ -194,12 +196,12 @@ impl SessionRole {
         let ids = early_session_ids(ctx.parameters.incarnation);
         // Rotate through the ids, so that an id is not reused soon. Another member may still
         // mistake it for the id of the ended session.
-        let is_next = |id: &u32| *id > self.early_ids.last;
+        let is_next = |id: &u32| *id > self.early_ids.last_id;
         let (next, earlier) = (ids.clone().filter(is_next), ids.filter(|id| !is_next(id)));
         let found = next.chain(earlier).map(SessionId).find(is_free);
         match found {
             Some(id) => {
-                self.early_ids.last = id.0;
+                self.early_ids.last_id = id.0;
                 self.register_session(ctx, reply, id, client);
             }
             None => ctx.answer(reply, Answer::Refused("no session-id is free".to_owned())),
@@ -216,7 +218,7 @@ impl SessionRole {
         let host = client.source_host.as_deref().unwrap_or("local").into();
         let source = RequestSource { host, transport: client.transport.name(), operation: "" };
         ctx.origin.users.insert(id, client.identity.user.clone());
-        self.open.insert(
+        self.open_sessions.insert(
             id,
             OpenSession {
                 client,
@@ -228,7 +230,7 @@ impl SessionRole {
                 age: None,
             },
         );
-        self.is_changed = true;
+        self.have_sessions_changed = true;
         ctx.view_is_stale = true;
         let key = session_key(ctx, id);
         ctx.answer(reply, Answer::Opened(key));
@@ -237,11 +239,11 @@ impl SessionRole {
     /// Requests the next block of session-ids when half of the current one is used, unless such a
     /// request is pending.
     fn refill_session_ids(&mut self, ctx: &mut AgentContext) {
-        let left = self.ids.end.saturating_sub(self.ids.start);
-        if self.ids_requested || left > SESSION_ID_BLOCK / 2 {
+        let left = self.free_ids.end.saturating_sub(self.free_ids.start);
+        if self.is_id_block_requested || left > SESSION_ID_BLOCK / 2 {
             return;
         }
-        self.ids_requested = true;
+        self.is_id_block_requested = true;
         let body = Control::SessionIds { lowest: self.lowest_session() };
         self.submit_control(ctx, body);
     }
@@ -270,10 +272,10 @@ impl SessionRole {
         ctx: &mut AgentContext,
         id: SessionId,
     ) -> Option<Identity> {
-        let ended = self.open.remove(&id)?;
+        let ended = self.open_sessions.remove(&id)?;
         ctx.origin.users.remove(&id);
-        self.early_ids.closing.insert(id);
-        self.is_changed = true;
+        self.early_ids.closing_ids.insert(id);
+        self.have_sessions_changed = true;
         ctx.view_is_stale = true;
         Some(ended.client.identity)
     }
@@ -309,7 +311,7 @@ impl SessionRole {
         message_id: String,
         transaction: Option<IdempotencyKey>,
     ) {
-        if let Some(open) = self.open.get_mut(&session.id) {
+        if let Some(open) = self.open_sessions.get_mut(&session.id) {
             open.source.operation = operation;
             open.message_id = Some(message_id.into());
             open.age = transaction.as_ref().map(idempotency_key_age);
@@ -326,25 +328,25 @@ impl SessionRole {
         scope: ViewScope,
         conditions: ChangeConditions,
     ) {
-        if let Some(open) = self.open.get_mut(&session.id) {
+        if let Some(open) = self.open_sessions.get_mut(&session.id) {
             (open.scope, open.conditions) = (scope, conditions);
         }
     }
 
     /// Returns the view that the last request of a session is for.
     pub(in crate::agent) fn scope_of(&self, session: SessionKey) -> ViewScope {
-        self.open.get(&session.id).map(|open| open.scope.clone()).unwrap_or_default()
+        self.open_sessions.get(&session.id).map(|open| open.scope.clone()).unwrap_or_default()
     }
 
     /// Returns the identity of the client of a session.
     pub(in crate::agent) fn identity_of(&self, session: SessionKey) -> Identity {
-        let open = self.open.get(&session.id);
+        let open = self.open_sessions.get(&session.id);
         open.map_or_else(Identity::default, |open| open.client.identity.clone())
     }
 
     /// Lets a new session have this id, because the connection of the last one has ended.
     pub(in crate::agent) fn free_early_id(&mut self, id: SessionId) {
-        self.early_ids.closing.remove(&id);
+        self.early_ids.closing_ids.remove(&id);
     }
 }
 

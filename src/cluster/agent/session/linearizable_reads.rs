@@ -12,15 +12,15 @@ use quorate_model::base::time::Timestamp;
 #[derive(Debug, Clone, Copy)]
 struct WaitingRead {
     reply: ReplyTo,
-    until: Timestamp,
+    deadline: Timestamp,
 }
 
 /// The reads of this node's sessions.
 #[derive(Debug, Default)]
 pub(super) struct Reads {
-    unindexed: ReadIndex<WaitingRead>,
+    awaiting_index: ReadIndex<WaitingRead>,
     /// Reads with their read index. They are answered when it is applied.
-    indexed: Vec<(LogIndex, WaitingRead)>,
+    awaiting_apply: Vec<(LogIndex, WaitingRead)>,
 }
 
 impl SessionRole {
@@ -31,21 +31,21 @@ impl SessionRole {
         reply: ReplyTo,
         wait_ms: u64,
     ) {
-        if ctx.peers.is_alone {
+        if ctx.peers.is_standalone {
             return ctx.answer(reply, Answer::Ok);
         }
         self.reads
-            .unindexed
-            .add_request(WaitingRead { reply, until: ctx.now.monotonic.plus_ms(wait_ms) });
+            .awaiting_index
+            .add_request(WaitingRead { reply, deadline: ctx.now.monotonic.plus_ms(wait_ms) });
     }
 
     /// Requests the read index that waiting reads need.
     pub(in crate::agent) fn request_read_index(&mut self, ctx: &mut AgentContext) {
-        let Some(query) = self.reads.unindexed.due_query(ctx.now.monotonic) else { return };
+        let Some(query) = self.reads.awaiting_index.due_query(ctx.now.monotonic) else { return };
         if ctx.request_read_index(ReadIndexPurpose::Reads, query) {
-            self.reads.unindexed.record_sent(ctx.now.monotonic, query);
+            self.reads.awaiting_index.record_sent(ctx.now.monotonic, query);
         } else {
-            self.reads.unindexed.leader_changed();
+            self.reads.awaiting_index.leader_changed();
         }
     }
 
@@ -54,13 +54,13 @@ impl SessionRole {
     pub(in crate::agent) fn on_read_index(
         &mut self,
         ctx: &mut AgentContext,
-        core: &[u8],
+        read_context: &[u8],
         index: LogIndex,
     ) {
-        let Some(query) = ctx.query_number(ReadIndexPurpose::Reads, core) else { return };
-        self.reads.unindexed.record_answer(query);
-        while let Some(read) = self.reads.unindexed.pop_served(|_| true) {
-            self.reads.indexed.push((index, read));
+        let Some(query) = ctx.query_number(ReadIndexPurpose::Reads, read_context) else { return };
+        self.reads.awaiting_index.record_answer(query);
+        while let Some(read) = self.reads.awaiting_index.pop_served(|_| true) {
+            self.reads.awaiting_apply.push((index, read));
         }
         self.finish_reads(ctx);
     }
@@ -69,7 +69,7 @@ impl SessionRole {
     pub(in crate::agent) fn finish_reads(&mut self, ctx: &mut AgentContext) {
         let applied = ctx.applied;
         let done: Vec<_> =
-            self.reads.indexed.extract_if(.., |(index, _)| *index <= applied).collect();
+            self.reads.awaiting_apply.extract_if(.., |(index, _)| *index <= applied).collect();
         for (_, read) in done {
             ctx.answer(read.reply, Answer::Ok);
         }
@@ -86,8 +86,8 @@ impl SessionRole {
 
     /// Refuses the reads whose deadline is at or before `end`.
     pub(super) fn refuse_reads_until(&mut self, ctx: &mut AgentContext, end: Timestamp, why: &str) {
-        let is_expired = |read: &WaitingRead| read.until <= end;
-        let Reads { unindexed: new, indexed } = &mut self.reads;
+        let is_expired = |read: &WaitingRead| read.deadline <= end;
+        let Reads { awaiting_index: new, awaiting_apply: indexed } = &mut self.reads;
         let mut expired = new.remove_if(is_expired);
         expired.extend(indexed.extract_if(.., |(_, read)| is_expired(read)).map(|(_, read)| read));
         for read in expired {
@@ -97,14 +97,14 @@ impl SessionRole {
 
     /// Returns when a read times out, or when a query must be sent again.
     pub(in crate::agent) fn reads_due(&self) -> Option<Timestamp> {
-        let Reads { unindexed: new, indexed } = &self.reads;
+        let Reads { awaiting_index: new, awaiting_apply: indexed } = &self.reads;
         let open = new.waiting().chain(indexed.iter().map(|(_, read)| read));
-        open.map(|read| read.until).chain(new.retry_deadline()).min()
+        open.map(|read| read.deadline).chain(new.retry_deadline()).min()
     }
 
     /// Makes this node request the read indexes again, because a new leader has not received the
     /// earlier queries.
     pub(in crate::agent) fn reset_read_index_requests(&mut self) {
-        self.reads.unindexed.leader_changed();
+        self.reads.awaiting_index.leader_changed();
     }
 }

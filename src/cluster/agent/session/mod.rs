@@ -35,29 +35,29 @@ use std::sync::Arc;
 
 /// The sessions of this member and their requests.
 pub(super) struct SessionRole {
-    open: BTreeMap<SessionId, OpenSession>,
+    open_sessions: BTreeMap<SessionId, OpenSession>,
     /// The session-ids that this boot can still assign.
-    ids: Range<u32>,
+    free_ids: Range<u32>,
     /// True if this node has requested more session-ids from the log.
-    ids_requested: bool,
+    is_id_block_requested: bool,
     early_ids: EarlyIds,
-    kills: Vec<PendingKill>,
+    pending_kills: Vec<PendingKill>,
     reads: Reads,
     candidate: Option<NodeCandidate>,
     pending: BTreeMap<TxId, PendingRequest>,
     /// Pending requests that change nothing. They wait until this node has applied the revision
     /// that the leader compared them with.
-    unchanged: Vec<TxId>,
+    noop_requests: Vec<TxId>,
     /// The last request whose client was told that the outcome is unknown, until the log closes it.
-    abandoned: Option<AbandonedRequest>,
-    undone: UndoneCommits,
+    abandoned_request: Option<AbandonedRequest>,
+    undone_commits: UndoneCommits,
     /// The secrets of join tokens that this node is creating.
     token_secrets: BTreeMap<Digest, [u8; 16]>,
     /// Set if this member has requested its removal. The answer can come before the removal is applied here.
-    leaving: Option<LeaveReason>,
-    /// The sessions in the published view. They are rebuilt if `is_changed` is set.
-    published: Arc<Vec<SessionState>>,
-    is_changed: bool,
+    leave_reason: Option<LeaveReason>,
+    /// The sessions in the published view. They are rebuilt if `have_sessions_changed` is set.
+    published_sessions: Arc<Vec<SessionState>>,
+    have_sessions_changed: bool,
 }
 
 /// The reason why this member has requested its own removal.
@@ -73,38 +73,39 @@ impl SessionRole {
     /// a candidate datastore.
     pub(super) fn new(running: Option<(Revision, &Tree)>) -> Self {
         Self {
-            open: BTreeMap::new(),
-            ids: 0..0,
-            ids_requested: false,
+            open_sessions: BTreeMap::new(),
+            free_ids: 0..0,
+            is_id_block_requested: false,
             early_ids: EarlyIds::default(),
-            kills: Vec::new(),
+            pending_kills: Vec::new(),
             reads: Reads::default(),
             candidate: running.map(|(revision, tree)| NodeCandidate::new(revision, tree)),
             pending: BTreeMap::new(),
-            unchanged: Vec::new(),
-            abandoned: None,
-            undone: UndoneCommits::default(),
+            noop_requests: Vec::new(),
+            abandoned_request: None,
+            undone_commits: UndoneCommits::default(),
             token_secrets: BTreeMap::new(),
-            leaving: None,
-            published: Arc::default(),
-            is_changed: true,
+            leave_reason: None,
+            published_sessions: Arc::default(),
+            have_sessions_changed: true,
         }
     }
 
     /// Returns the open sessions as readers see them.
     pub(super) fn published_sessions(&mut self) -> Arc<Vec<SessionState>> {
-        if std::mem::take(&mut self.is_changed) {
-            self.published = Arc::new(self.open.iter().map(|(id, open)| open.state(*id)).collect());
+        if std::mem::take(&mut self.have_sessions_changed) {
+            self.published_sessions =
+                Arc::new(self.open_sessions.iter().map(|(id, open)| open.state(*id)).collect());
         }
-        Arc::clone(&self.published)
+        Arc::clone(&self.published_sessions)
     }
 
     pub(super) fn is_leaving_for_reset(&self) -> bool {
-        self.leaving == Some(LeaveReason::FactoryReset)
+        self.leave_reason == Some(LeaveReason::FactoryReset)
     }
 
     pub(super) fn is_leaving(&self) -> bool {
-        self.leaving.is_some()
+        self.leave_reason.is_some()
     }
 
     pub(super) fn candidate(&self) -> Option<&NodeCandidate> {

@@ -42,11 +42,11 @@ pub(in crate::agent) struct NodeCandidate {
     rollback: Option<UndoneCommit>,
     lock: Option<(SessionKey, Blocker)>,
     /// The session that has made the last edit.
-    editor: Option<SessionKey>,
+    last_editor: Option<SessionKey>,
     editors: Editors,
     old_base: OldBaseMonitor,
     is_busy: bool,
-    waiting: VecDeque<(RequestSender, Request)>,
+    waiting_requests: VecDeque<(RequestSender, Request)>,
 }
 
 /// How a confirmed commit has ended.
@@ -66,11 +66,11 @@ impl NodeCandidate {
             confirmed_commit: None,
             rollback: None,
             lock: None,
-            editor: None,
+            last_editor: None,
             editors: Editors::default(),
             old_base: OldBaseMonitor::default(),
             is_busy: false,
-            waiting: VecDeque::new(),
+            waiting_requests: VecDeque::new(),
         }
     }
 
@@ -104,7 +104,7 @@ impl NodeCandidate {
         let commit = self.rollback.as_ref().map(|it| it.commit);
         let commit = commit.or(ctx.state.confirmed.as_ref().map(PendingCommitId::from_pending));
         self.candidate = edited;
-        self.editor = Some(session);
+        self.last_editor = Some(session);
         self.rollback_state.record_edit(&ctx.schema, &self.candidate, session, commit);
 
         if let Some(rollback) = &self.rollback {
@@ -132,8 +132,10 @@ impl SessionRole {
     /// Dispatches the oldest request that waits for the candidate. Returns false if none can start.
     /// Call it only between two steps, because within a step an entry may be only partly applied.
     pub(in crate::agent) fn dispatch_waiting_request(&mut self, ctx: &mut AgentContext) -> bool {
-        let free = self.candidate.as_mut().filter(|own| !own.is_busy);
-        let Some((from, request)) = free.and_then(|own| own.waiting.pop_front()) else {
+        let free = self.candidate.as_mut().filter(|node_candidate| !node_candidate.is_busy);
+        let Some((from, request)) =
+            free.and_then(|node_candidate| node_candidate.waiting_requests.pop_front())
+        else {
             return false;
         };
         self.dispatch_or_refuse(ctx, from, request);
@@ -143,45 +145,56 @@ impl SessionRole {
     /// Empties the candidate if the cluster's candidate has replaced it (PROTOCOL Q8), or if it
     /// keeps too much of an old revision in memory (Q7). A commit in progress finishes first.
     pub(in crate::agent) fn discard_stale_candidate(&mut self, ctx: &mut AgentContext) {
-        let is_in_use = |own: &NodeCandidate| {
-            !own.is_busy && (own.lock.is_some() || !own.candidate.footprint().is_empty())
+        let is_in_use = |node_candidate: &NodeCandidate| {
+            !node_candidate.is_busy
+                && (node_candidate.lock.is_some()
+                    || !node_candidate.candidate.footprint().is_empty())
         };
-        let Some(own) = self.candidate.as_mut().filter(|own| is_in_use(own)) else { return };
+        let Some(node_candidate) =
+            self.candidate.as_mut().filter(|node_candidate| is_in_use(node_candidate))
+        else {
+            return;
+        };
 
-        let (candidate, rollback_state) = (&own.candidate, &own.rollback_state);
+        let (candidate, rollback_state) =
+            (&node_candidate.candidate, &node_candidate.rollback_state);
         let watched = MonitoredCandidate { member: ctx.own_name(), candidate, rollback_state };
         let cause = if ctx.shares_candidate() {
-            ctx.candidate_losses.ended_locks.extend(own.lock.take().map(|(session, _)| session));
+            ctx.candidate_losses
+                .ended_locks
+                .extend(node_candidate.lock.take().map(|(session, _)| session));
             LossCause::Replaced
-        } else if own.old_base.measure_exceeds_limit(ctx, &ctx.state, watched) {
+        } else if node_candidate.old_base.measure_exceeds_limit(ctx, &ctx.state, watched) {
             LossCause::Memory
         } else {
             return;
         };
 
-        if own.is_modified()
-            || own.rollback_state.is_modified(&own.candidate, own.rollback_state.author())
+        if node_candidate.is_modified()
+            || node_candidate
+                .rollback_state
+                .is_modified(&node_candidate.candidate, node_candidate.rollback_state.author())
         {
             logging::warn!("{}", cause.explanation());
-            ctx.record_lost_edits(&own.editors, cause);
+            ctx.record_lost_edits(&node_candidate.editors, cause);
             ctx.candidate_losses.own_edits = LostEdits::Unnoticed(cause);
         }
-        own.reset(ctx);
+        node_candidate.reset(ctx);
         ctx.view_is_stale = true;
     }
 
     /// Updates the candidate to the new revision of running, if it is unmodified or if its changes
     /// were just committed.
     pub(in crate::agent) fn sync_candidate(&mut self, ctx: &AgentContext, committed: bool) {
-        let Some(own) = &mut self.candidate else { return };
+        let Some(node_candidate) = &mut self.candidate else { return };
 
         // Without the lock, nothing shows that a candidate without changes is still in use.
-        let is_abandoned = own.lock.is_none()
-            && own.candidate.equals_base()
-            && own.candidate.base_revision() != ctx.state.revision
-            && own.rollback_state.author().is_none();
-        if committed || is_abandoned || own.candidate.footprint().is_empty() {
-            own.reset(ctx);
+        let is_abandoned = node_candidate.lock.is_none()
+            && node_candidate.candidate.equals_base()
+            && node_candidate.candidate.base_revision() != ctx.state.revision
+            && node_candidate.rollback_state.author().is_none();
+        if committed || is_abandoned || node_candidate.candidate.footprint().is_empty() {
+            node_candidate.reset(ctx);
         }
     }
 
@@ -192,9 +205,9 @@ impl SessionRole {
         ctx: &AgentContext,
         end: ConfirmedCommitEnd,
     ) {
-        let Some(own) = &mut self.candidate else { return };
+        let Some(node_candidate) = &mut self.candidate else { return };
         let pending = ctx.state.confirmed.as_ref().map(PendingCommitId::from_pending);
-        let earlier = std::mem::replace(&mut own.confirmed_commit, pending);
+        let earlier = std::mem::replace(&mut node_candidate.confirmed_commit, pending);
 
         let has_ended =
             |it: &PendingCommitId| pending.is_none_or(|now| now.base_revision != it.base_revision);
@@ -203,17 +216,17 @@ impl SessionRole {
             ConfirmedCommitEnd::Confirmed => return,
             ConfirmedCommitEnd::RolledBack => {}
             // The edits alone apply to running, whether the commit was confirmed or rolled back.
-            ConfirmedCommitEnd::Unknown if own.rollback_state.author().is_none() => {
-                own.rollback_state = RollbackState::Common
+            ConfirmedCommitEnd::Unknown if node_candidate.rollback_state.author().is_none() => {
+                node_candidate.rollback_state = RollbackState::Common
             }
             ConfirmedCommitEnd::Unknown => {}
         }
 
         let rollback =
             UndoneCommit { commit, revision: ctx.state.revision, running: ctx.own_view() };
-        own.rollback_state.undo(&ctx.schema, &mut own.candidate, &rollback);
-        if own.is_busy {
-            own.rollback.get_or_insert(rollback);
+        node_candidate.rollback_state.undo(&ctx.schema, &mut node_candidate.candidate, &rollback);
+        if node_candidate.is_busy {
+            node_candidate.rollback.get_or_insert(rollback);
         }
     }
 
@@ -227,12 +240,11 @@ impl SessionRole {
     ) {
         let revision = ctx.state.revision;
         let running = &ctx.own_view();
-        let has_changes = self.candidate.as_ref().is_some_and(|own| {
-            let result = own.rollback_state.visible_to(&own.candidate, None).rebase(
-                &ctx.schema,
-                revision,
-                running,
-            );
+        let has_changes = self.candidate.as_ref().is_some_and(|node_candidate| {
+            let result = node_candidate
+                .rollback_state
+                .visible_to(&node_candidate.candidate, None)
+                .rebase(&ctx.schema, revision, running);
             result.as_ref() != Ok(running)
         });
         if !(has_idempotency_key && has_changes) {
@@ -249,36 +261,43 @@ impl SessionRole {
         test_option: TestOption,
         edit: Edit,
     ) -> Result<(), Vec<RequestError>> {
-        let own = self.node_candidate()?;
-        own.check_lock(session)?;
-        let mut candidate =
-            Box::new(own.rollback_state.visible_to(&own.candidate, Some(session)).clone());
+        let node_candidate = self.node_candidate()?;
+        node_candidate.check_lock(session)?;
+        let mut candidate = Box::new(
+            node_candidate
+                .rollback_state
+                .visible_to(&node_candidate.candidate, Some(session))
+                .clone(),
+        );
         // A session must not inherit the edits of another one that have changed nothing.
-        if own.editor != Some(session)
-            && own.rollback_state.author() != Some(session)
+        if node_candidate.last_editor != Some(session)
+            && node_candidate.rollback_state.author() != Some(session)
             && candidate.equals_base()
         {
             candidate.discard(ctx.state.revision, &ctx.own_view());
         }
 
-        let is_tested = test_option == TestOption::TestOnly;
-        let is_kept = test_option != TestOption::TestOnly;
+        let must_validate = test_option == TestOption::TestOnly;
+        let must_store = test_option != TestOption::TestOnly;
         let subject = EvaluationKind::Candidate(CandidateEdit {
             rollback_bytes_max: rollback_bytes_limit(ctx, &ctx.state, &candidate),
             candidate,
             edit: Arc::new(edit),
-            must_validate: is_tested,
+            must_validate,
             bytes_max: ctx.memory_for_running(),
         });
         let mut evaluation = ctx.evaluation_on_applied(subject);
         evaluation.requester = ctx.rights_cache.requester(&self.identity_of(session));
         match evaluation.run(&Steps::only(ctx.parameters.inline_steps_max)) {
-            Ok(outcome) => {
-                self.finish_candidate_edit(ctx, RequestSender { reply, session }, outcome, is_kept)
-            }
+            Ok(outcome) => self.finish_candidate_edit(
+                ctx,
+                RequestSender { reply, session },
+                outcome,
+                must_store,
+            ),
             Err(Stopped) => {
                 self.set_candidate_busy();
-                let purpose = EvaluationPurpose::Candidate { reply, session, is_kept };
+                let purpose = EvaluationPurpose::Candidate { reply, session, is_kept: must_store };
                 ctx.evaluate_in_background(purpose, evaluation);
             }
         }
@@ -292,10 +311,10 @@ impl SessionRole {
         ctx: &mut AgentContext,
         from: RequestSender,
         outcome: Outcome,
-        is_kept: bool,
+        must_store: bool,
     ) {
-        let is_open = self.open.contains_key(&from.session.id);
-        self.finish_candidate_edit(ctx, from, outcome, is_kept && is_open);
+        let is_open = self.open_sessions.contains_key(&from.session.id);
+        self.finish_candidate_edit(ctx, from, outcome, must_store && is_open);
         self.clear_candidate_busy();
     }
 
@@ -304,12 +323,12 @@ impl SessionRole {
         ctx: &mut AgentContext,
         RequestSender { reply, session }: RequestSender,
         outcome: Outcome,
-        is_kept: bool,
+        must_store: bool,
     ) {
         let answer = match outcome {
             Outcome::Errors(errors) => Answer::Errors(errors),
             Outcome::Candidate(edited, rights) => {
-                if let Some(open) = self.open.get(&session.id) {
+                if let Some(open) = self.open_sessions.get(&session.id) {
                     ctx.core.rights_cache.insert(
                         &open.client.identity,
                         rights.as_ref(),
@@ -317,8 +336,10 @@ impl SessionRole {
                     );
                 }
                 let is_reader = rights.is_some_and(|rights| rights.are_read_only());
-                if let Some(own) = self.candidate.as_mut().filter(|_| is_kept && !is_reader) {
-                    own.store_edit(ctx, session, *edited);
+                if let Some(node_candidate) =
+                    self.candidate.as_mut().filter(|_| must_store && !is_reader)
+                {
+                    node_candidate.store_edit(ctx, session, *edited);
                     ctx.candidate_losses.own_edits.record_edit();
                     // Running may have changed during a long evaluation.
                     self.sync_candidate(ctx, false);
@@ -349,8 +370,8 @@ impl SessionRole {
 
     fn discard(&mut self, ctx: &mut AgentContext) {
         ctx.candidate_losses.own_edits.forget();
-        let Some(own) = &mut self.candidate else { return };
-        own.reset(ctx);
+        let Some(node_candidate) = &mut self.candidate else { return };
+        node_candidate.reset(ctx);
         ctx.view_is_stale = true;
     }
 
@@ -364,8 +385,8 @@ impl SessionRole {
     ) -> Result<(), Vec<RequestError>> {
         let user = ctx.origin.user(from.session.id);
         let holder = blocker(&ctx.state, from.session, &user, Some(at));
-        let own = self.node_candidate()?;
-        if let Some((held_by, holder)) = &own.lock {
+        let node_candidate = self.node_candidate()?;
+        if let Some((held_by, holder)) = &node_candidate.lock {
             let message = if *held_by == from.session {
                 "this session already holds the lock".to_owned()
             } else {
@@ -373,12 +394,15 @@ impl SessionRole {
             };
             return Err(vec![errors::lock_denied(holder.session.0, message)]);
         }
-        if own.rollback_state.is_modified(&own.candidate, Some(from.session)) {
-            return Err(vec![errors::candidate_has_changes(&own.editors.changes_at(at))]);
+        if node_candidate.rollback_state.is_modified(&node_candidate.candidate, Some(from.session))
+        {
+            return Err(vec![errors::candidate_has_changes(
+                &node_candidate.editors.changes_at(at),
+            )]);
         }
         // The new owner must not inherit edits that have changed nothing.
-        own.reset(ctx);
-        own.lock = Some((from.session, holder));
+        node_candidate.reset(ctx);
+        node_candidate.lock = Some((from.session, holder));
         ctx.candidate_losses.own_edits.mark_noticed();
         ctx.view_is_stale = true;
         ctx.answer(from.reply, Answer::Ok);
@@ -391,11 +415,11 @@ impl SessionRole {
         ctx: &mut AgentContext,
         from: RequestSender,
     ) -> Result<(), Vec<RequestError>> {
-        let own = self.node_candidate()?;
-        if own.lock.as_ref().is_none_or(|(session, _)| *session != from.session) {
+        let node_candidate = self.node_candidate()?;
+        if node_candidate.lock.as_ref().is_none_or(|(session, _)| *session != from.session) {
             return Err(vec![errors::operation_failed("this session does not hold the lock")]);
         }
-        own.lock = None;
+        node_candidate.lock = None;
         self.discard(ctx);
         ctx.answer(from.reply, Answer::Ok);
         Ok(())
@@ -412,8 +436,8 @@ impl SessionRole {
         self.refuse_waiting(ctx, &error, |waiting| waiting == session);
         ctx.candidate_losses.by_session.remove(&session);
         let has_lost_lock = ctx.candidate_losses.ended_locks.remove(&session);
-        let Some(own) = &mut self.candidate else { return };
-        if own.lock.take_if(|(held_by, _)| *held_by == session).is_some() {
+        let Some(node_candidate) = &mut self.candidate else { return };
+        if node_candidate.lock.take_if(|(held_by, _)| *held_by == session).is_some() {
             self.discard(ctx);
         } else if has_lost_lock {
             ctx.candidate_losses.own_edits.forget();
@@ -427,25 +451,25 @@ impl SessionRole {
         error: &RequestError,
         is_refused: impl Fn(SessionKey) -> bool,
     ) {
-        let Some(own) = &mut self.candidate else { return };
-        let waiting = std::mem::take(&mut own.waiting);
+        let Some(node_candidate) = &mut self.candidate else { return };
+        let waiting = std::mem::take(&mut node_candidate.waiting_requests);
         let (refused, others): (VecDeque<_>, _) =
             waiting.into_iter().partition(|(from, _)| is_refused(from.session));
-        own.waiting = others;
+        node_candidate.waiting_requests = others;
         for (from, _) in refused {
             ctx.answer(from.reply, Answer::Errors(vec![error.clone()]));
         }
     }
 
     fn node_candidate(&mut self) -> Result<&mut NodeCandidate, Vec<RequestError>> {
-        self.candidate.as_mut().ok_or_else(no_candidate)
+        self.candidate.as_mut().ok_or_else(no_candidate_error)
     }
 
     pub(super) fn check_candidate_lock(
         &self,
         session: SessionKey,
     ) -> Result<(), Vec<RequestError>> {
-        self.candidate.as_ref().ok_or_else(no_candidate)?.check_lock(session)
+        self.candidate.as_ref().ok_or_else(no_candidate_error)?.check_lock(session)
     }
 
     /// Queues the request if the candidate is busy or other requests wait for it. Returns whether
@@ -456,8 +480,10 @@ impl SessionRole {
         request: &Request,
     ) -> bool {
         match &mut self.candidate {
-            Some(own) if own.is_busy || !own.waiting.is_empty() => {
-                own.waiting.push_back((from, request.clone()));
+            Some(node_candidate)
+                if node_candidate.is_busy || !node_candidate.waiting_requests.is_empty() =>
+            {
+                node_candidate.waiting_requests.push_back((from, request.clone()));
                 true
             }
             Some(_) | None => false,
@@ -465,17 +491,17 @@ impl SessionRole {
     }
 
     pub(super) fn set_candidate_busy(&mut self) {
-        if let Some(own) = &mut self.candidate {
-            own.is_busy = true;
+        if let Some(node_candidate) = &mut self.candidate {
+            node_candidate.is_busy = true;
         }
     }
 
     /// Ends the wait for the outcome of a commit. The waiting requests continue at the end of this
     /// step.
     pub(super) fn clear_candidate_busy(&mut self) {
-        if let Some(own) = &mut self.candidate {
-            own.is_busy = false;
-            own.rollback = None;
+        if let Some(node_candidate) = &mut self.candidate {
+            node_candidate.is_busy = false;
+            node_candidate.rollback = None;
         }
     }
 
@@ -485,11 +511,15 @@ impl SessionRole {
         ctx: &AgentContext,
         session: SessionKey,
     ) -> Result<Candidate, Vec<RequestError>> {
-        let own = self.candidate.as_ref().ok_or_else(no_candidate)?;
-        Ok(own.rollback_state.to_commit(&ctx.schema, &own.candidate, Some(session)))
+        let node_candidate = self.candidate.as_ref().ok_or_else(no_candidate_error)?;
+        Ok(node_candidate.rollback_state.to_commit(
+            &ctx.schema,
+            &node_candidate.candidate,
+            Some(session),
+        ))
     }
 }
 
-fn no_candidate() -> Vec<RequestError> {
+fn no_candidate_error() -> Vec<RequestError> {
     vec![errors::not_supported("the candidate datastore is disabled")]
 }

@@ -98,7 +98,7 @@ impl SessionRole {
         let txid = head.txid;
         let session = author.session();
         let held = session.map(|session| locks_held_by(ctx, session)).unwrap_or_default();
-        let open = session.and_then(|session| self.open.get(&session.id));
+        let open = session.and_then(|session| self.open_sessions.get(&session.id));
         head.message_id = open.and_then(|open| open.message_id.clone());
         head.transaction = open.and_then(|open| open.transaction.clone());
 
@@ -169,7 +169,7 @@ impl SessionRole {
     /// Records that a request is in the log. In a cluster of one, it is never sent again, so its
     /// content is dropped to free memory.
     pub(in crate::agent) fn on_logged(&mut self, ctx: &AgentContext, txid: TxId) {
-        if ctx.peers.is_alone
+        if ctx.peers.is_standalone
             && let Some(pending) = self.pending.get_mut(&txid)
         {
             pending.request.content = RequestContent::Logged;
@@ -194,7 +194,7 @@ impl SessionRole {
             Conclusion::Abort(errors) => self.finish_with_errors(ctx, txid, errors),
             Conclusion::Unchanged(index) => {
                 pending.stage = PendingStage::Unchanged(index);
-                self.unchanged.push(txid);
+                self.noop_requests.push(txid);
                 self.finish_unchanged(ctx);
             }
         }
@@ -205,14 +205,14 @@ impl SessionRole {
     /// policy requires have these data too.
     pub(in crate::agent) fn finish_unchanged(&mut self, ctx: &mut AgentContext) {
         let applied = ctx.applied;
-        for txid in std::mem::take(&mut self.unchanged) {
+        for txid in std::mem::take(&mut self.noop_requests) {
             let Some(pending) = self.pending.get(&txid) else { continue };
             let index = match pending.stage {
                 PendingStage::Unchanged(at) if at <= applied => at,
                 PendingStage::Unchanged(_)
                 | PendingStage::Undecided
                 | PendingStage::Applied(..) => {
-                    self.unchanged.push(txid);
+                    self.noop_requests.push(txid);
                     continue;
                 }
             };
@@ -273,7 +273,7 @@ impl SessionRole {
             {
                 self.token_secrets.remove(&token.digest);
             }
-            self.leaving.take_if(|_| **body == Control::Remove(txid.incarnation));
+            self.leave_reason.take_if(|_| **body == Control::Remove(txid.incarnation));
         }
         if pending.request.header.author.is_provisional() {
             return ctx.role_events.push(RoleEvent::ProvisionalDecided(Err(errors)));
@@ -374,7 +374,7 @@ impl SessionRole {
     }
 
     /// Returns a copy of a request for the leader role on this node, unless it has an outcome.
-    pub(in crate::agent) fn open_request(&self, txid: TxId) -> Option<LeaderRequest> {
+    pub(in crate::agent) fn undecided_request(&self, txid: TxId) -> Option<LeaderRequest> {
         let pending = self.pending.get(&txid)?;
         (pending.stage == PendingStage::Undecided).then(|| pending.request.clone())
     }

@@ -104,7 +104,7 @@ impl SessionRole {
         has_edits: bool,
     ) -> Option<String> {
         let (pending, client) =
-            (ctx.state.confirmed.as_ref()?, &self.open.get(&session.id)?.client);
+            (ctx.state.confirmed.as_ref()?, &self.open_sessions.get(&session.id)?.client);
         let is_own = pending.holder.as_ref().is_some_and(|(user, _)| *user == client.identity.user);
         let id = pending.persist_id.clone().filter(|id| family_of(id) == Some(family));
         let nacm = Nacm::from_tree(ctx.state.models(&ctx.schema), &ctx.state.running.shared);
@@ -115,7 +115,7 @@ impl SessionRole {
 
     /// Records whether the entry that created the current revision rolled back a confirmed commit.
     pub(in crate::agent) fn track_rollback(&mut self, ctx: &AgentContext, body: &Body) {
-        self.undone.record(body, ctx.state.revision, ctx.state.confirmed.as_ref());
+        self.undone_commits.record(body, ctx.state.revision, ctx.state.confirmed.as_ref());
     }
 
     /// Answers with the data of all members at an earlier revision.
@@ -128,7 +128,7 @@ impl SessionRole {
         let kept = &ctx.state.kept_revisions;
         let revision = match name {
             RevisionName::Number(number) => Some(Revision(number)),
-            RevisionName::Undoing(number) => self.undone.undone_by(number),
+            RevisionName::Undoing(number) => self.undone_commits.undone_by(number),
             RevisionName::Back(commits) => {
                 commits.checked_sub(1).and_then(|at| kept.info().nth_back(at)).map(|it| it.revision)
             }

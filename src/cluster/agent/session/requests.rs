@@ -27,7 +27,7 @@ impl SessionRole {
         from: RequestSender,
         request: Request,
     ) {
-        if !self.open.contains_key(&from.session.id) {
+        if !self.open_sessions.contains_key(&from.session.id) {
             let error = errors::operation_failed("the session is over");
             return ctx.answer(from.reply, Answer::Errors(vec![error]));
         }
@@ -72,7 +72,7 @@ impl SessionRole {
             Request::EditConfig { target: Datastore::Running, test_option, edit } => {
                 self.edit_running(ctx, from, edit, test_option == TestOption::TestOnly)
             }
-            Request::EditConfig { target: Datastore::Startup, .. } => Err(no_startup()),
+            Request::EditConfig { target: Datastore::Startup, .. } => Err(no_startup_error()),
             Request::EditData { target, edit }
             | Request::CopyConfig { source: ConfigSource::Inline(edit), target } => {
                 let test_option = TestOption::Unstated;
@@ -85,7 +85,7 @@ impl SessionRole {
             Request::CopyConfig { source: ConfigSource::Datastore(source), target } => {
                 self.copy_config(ctx, from, source, target)
             }
-            Request::DeleteConfig { target } => Err(vec![delete_refused(target)]),
+            Request::DeleteConfig { target } => Err(vec![delete_config_error(target)]),
             Request::Lock { target } => self.lock(ctx, from, target),
             Request::Unlock { target } => self.unlock(ctx, from, target),
             Request::CloseSession => {
@@ -107,7 +107,7 @@ impl SessionRole {
                 Ok(())
             }
             Request::Url(_) | Request::CopyConfig { source: ConfigSource::Url(_), .. } => {
-                Err(no_files())
+                Err(no_files_error())
             }
             Request::DiscardChanges => self.discard_changes(ctx, from),
             Request::CancelCommit { persist_id } => {
@@ -143,8 +143,12 @@ impl SessionRole {
                 return Err(vec![errors::invalid_value(message)]);
             }
         }
-        let is_alone = ctx.leaderless_since.is_some() && !ctx.is_diverged;
-        if is_repair && is_alone && !test_only && member.is_none_or(|name| name == ctx.own_name()) {
+        let is_leaderless = ctx.leaderless_since.is_some() && !ctx.is_diverged;
+        if is_repair
+            && is_leaderless
+            && !test_only
+            && member.is_none_or(|name| name == ctx.own_name())
+        {
             ctx.role_events.push(RoleEvent::ProvisionalEditRequested(from, Box::new(edit)));
             return Ok(());
         }
@@ -251,7 +255,7 @@ impl SessionRole {
                 Ok(())
             }
             // The source or the target is startup.
-            Datastore::Candidate | Datastore::Startup => Err(no_startup()),
+            Datastore::Candidate | Datastore::Startup => Err(no_startup_error()),
         }
     }
 
@@ -275,7 +279,7 @@ impl SessionRole {
                 let candidate = self.candidate_to_commit(ctx, from.session)?;
                 Ok((candidate.tree().clone(), candidate.explicit().clone()))
             }
-            Datastore::Startup => Err(no_startup()),
+            Datastore::Startup => Err(no_startup_error()),
         }
     }
 
@@ -287,7 +291,7 @@ impl SessionRole {
     ) -> Result<(), Vec<RequestError>> {
         let content = match source {
             ConfigSource::Inline(edit) => ValidatedContent::Inline(edit),
-            ConfigSource::Url(_) => return Err(no_files()),
+            ConfigSource::Url(_) => return Err(no_files_error()),
             ConfigSource::Datastore(source) => {
                 let (tree, explicit) = self.source_tree(ctx, from, source)?;
                 if source == Datastore::Candidate && self.check_candidate_lock(from.session).is_ok()
@@ -359,7 +363,7 @@ fn replicated_lock_target(target: Datastore) -> Option<LockTarget> {
 }
 
 /// Returns the error for a request with a URL. Sessions read and write the files themselves.
-fn no_files() -> Vec<RequestError> {
+fn no_files_error() -> Vec<RequestError> {
     vec![errors::not_supported("the agent has no access to files")]
 }
 
@@ -371,13 +375,13 @@ pub(super) fn commit_parameters(commit: Commit) -> CommitParameters {
 }
 
 /// Returns the error for operations on startup. If there is such a datastore, sessions carry them out.
-fn no_startup() -> Vec<RequestError> {
+fn no_startup_error() -> Vec<RequestError> {
     vec![errors::not_supported("there is no startup datastore: running is durable")]
 }
 
 /// Returns the error for `<delete-config>`. Running cannot be deleted (RFC 6241, 7.4), and
 /// `<discard-changes>` resets the candidate.
-fn delete_refused(target: Datastore) -> RequestError {
+fn delete_config_error(target: Datastore) -> RequestError {
     let name = match target {
         Datastore::Running => "running",
         Datastore::Candidate => "candidate",

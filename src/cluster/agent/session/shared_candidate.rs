@@ -48,8 +48,11 @@ impl SessionRole {
     ) -> Result<Option<Request>, Vec<RequestError>> {
         let (shared, test_only) = match request {
             Request::EditConfig { test_option, edit, .. } => {
-                let is_tested = test_option == TestOption::TestOnly;
-                (CandidateRequest::Edit { edit: Arc::new(edit), is_tested }, is_tested)
+                let must_validate = test_option == TestOption::TestOnly;
+                (
+                    CandidateRequest::Edit { edit: Arc::new(edit), is_tested: must_validate },
+                    must_validate,
+                )
             }
             Request::DiscardChanges
             | Request::CopyConfig { source: ConfigSource::Datastore(Datastore::Running), .. } => {

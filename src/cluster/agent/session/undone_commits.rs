@@ -11,9 +11,9 @@ use std::ops::Range;
 #[derive(Default)]
 pub(super) struct UndoneCommits {
     /// The generation and the base of the pending commit. The state forgets them when it ends.
-    pending: Option<(LogIndex, Revision)>,
+    pending_commit: Option<(LogIndex, Revision)>,
     /// Each range holds rolled-back revisions, and ends at the revision of their rollback.
-    undone: VecDeque<Range<u64>>,
+    rolled_back_ranges: VecDeque<Range<u64>>,
 }
 
 impl UndoneCommits {
@@ -28,20 +28,20 @@ impl UndoneCommits {
             && let Some(
                 ConfirmedStep::Cancel { generation } | ConfirmedStep::Rollback { generation, .. },
             ) = &decision.confirmed
-            && let Some((_, base)) = self.pending.filter(|(known, _)| known == generation)
+            && let Some((_, base)) = self.pending_commit.filter(|(known, _)| known == generation)
         {
-            if self.undone.len() == HISTORY_MAX {
-                self.undone.pop_front();
+            if self.rolled_back_ranges.len() == HISTORY_MAX {
+                self.rolled_back_ranges.pop_front();
             }
-            self.undone.push_back(base.0 + 1..revision.0);
+            self.rolled_back_ranges.push_back(base.0 + 1..revision.0);
         }
 
-        self.pending = pending.map(|commit| (commit.generation, commit.base_revision));
+        self.pending_commit = pending.map(|commit| (commit.generation, commit.base_revision));
     }
 
     /// Returns the revision that rolled this one back, if there is one.
     pub(super) fn undone_by(&self, revision: u64) -> Option<Revision> {
-        let range = self.undone.iter().rfind(|range| range.contains(&revision))?;
+        let range = self.rolled_back_ranges.iter().rfind(|range| range.contains(&revision))?;
         Some(Revision(range.end))
     }
 }

@@ -12,8 +12,8 @@ use std::sync::Arc;
 pub(in crate::agent) struct ApplicationReports {
     /// This member, once it has reported its applications.
     pub(super) own_member: Option<Incarnation>,
-    pub(super) own: Arc<Vec<ApplicationReport>>,
-    pub(super) others: Arc<BTreeMap<Incarnation, Vec<ApplicationReport>>>,
+    pub(super) own_reports: Arc<Vec<ApplicationReport>>,
+    pub(super) peer_reports: Arc<BTreeMap<Incarnation, Vec<ApplicationReport>>>,
 }
 
 impl ApplicationReports {
@@ -22,15 +22,16 @@ impl ApplicationReports {
         &self,
         state: &State,
     ) -> Vec<(String, ApplicationReport)> {
-        let members = self.others.iter().filter_map(|(it, all)| Some((state.member(*it)?, all)));
+        let members =
+            self.peer_reports.iter().filter_map(|(it, all)| Some((state.member(*it)?, all)));
         members
             .flat_map(|(member, all)| all.iter().map(|it| (member.name.to_string(), it.clone())))
             .collect()
     }
 
     /// Returns whether an application of another member can matter after a change is committed.
-    pub(in crate::agent) fn has_others(&self) -> bool {
-        self.others.values().flatten().any(|it| {
+    pub(in crate::agent) fn has_relevant_remote(&self) -> bool {
+        self.peer_reports.values().flatten().any(|it| {
             it.wait_ms.is_some()
                 || it.active_wait_ms.is_some()
                 || it.has_failed
@@ -40,7 +41,7 @@ impl ApplicationReports {
     }
 
     /// Returns the required applications of a member that are stuck, each with its revision.
-    pub(in crate::agent) fn stuck(
+    pub(in crate::agent) fn stuck_applications(
         &self,
         member: Incarnation,
     ) -> impl Iterator<Item = (&str, Revision)> {
@@ -56,7 +57,7 @@ impl ApplicationReports {
     }
 
     pub(in crate::agent) fn has_failure(&self, member: Incarnation) -> bool {
-        self.is_fitness_changing(member) || self.stuck(member).next().is_some()
+        self.is_fitness_changing(member) || self.stuck_applications(member).next().is_some()
     }
 
     pub(in crate::agent) fn unapplied(&self, member: Incarnation) -> DeviceBacklog {
@@ -69,7 +70,7 @@ impl ApplicationReports {
         member: Incarnation,
         other: Incarnation,
     ) -> bool {
-        self.stuck(other).all(|(name, revision)| {
+        self.stuck_applications(other).all(|(name, revision)| {
             let mut alike = self.for_member(member).filter(|it| it.name == name);
             alike.any(|it| matches!(it.fitness, Fitness::Fit(applied) if applied >= Some(revision)))
         })
@@ -80,7 +81,7 @@ impl ApplicationReports {
         &self,
         member: Incarnation,
     ) -> impl Iterator<Item = &ApplicationReport> {
-        let own = (self.own_member == Some(member)).then_some(&*self.own);
-        own.or_else(|| self.others.get(&member)).into_iter().flatten()
+        let own = (self.own_member == Some(member)).then_some(&*self.own_reports);
+        own.or_else(|| self.peer_reports.get(&member)).into_iter().flatten()
     }
 }

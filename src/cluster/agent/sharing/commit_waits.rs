@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 
 /// The waits at the last poll, each with the number of its validation or log entry.
 #[derive(Debug, Default)]
-pub(super) struct WaitWatch(BTreeSet<(CommitWait, u64)>);
+pub(super) struct CommitWaitTracker(BTreeSet<(CommitWait, u64)>);
 
-impl WaitWatch {
+impl CommitWaitTracker {
     /// Returns the current waits that already existed at the last poll. Under load there is always
     /// some wait, but not for the same validation or entry.
     pub(super) fn keep_persistent(
@@ -60,12 +60,12 @@ pub(super) fn current_waits(agent: &Agent) -> BTreeSet<(CommitWait, u64)> {
 
 #[cfg(test)]
 mod tests {
-    use super::{AwaitedStep, CommitWait, WaitWatch};
+    use super::{AwaitedStep, CommitWait, CommitWaitTracker};
 
     #[test]
     fn only_a_wait_for_the_same_entry_lasts() {
         let wait = CommitWait { member: "n2".into(), step: AwaitedStep::Store, application: None };
-        let mut watch = WaitWatch::default();
+        let mut watch = CommitWaitTracker::default();
         for (entry, lasts) in [(Some(1), 0), (Some(2), 0), (Some(2), 1), (None, 0), (Some(2), 0)] {
             let current = entry.map(|entry| (wait.clone(), entry)).into_iter().collect();
             assert_eq!(watch.keep_persistent(current).len(), lasts, "{entry:?}");

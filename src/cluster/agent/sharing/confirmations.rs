@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 /// The pushes of this member that wait, and the versions of its state that the connected members hold.
 #[derive(Debug, Default)]
 pub(super) struct Confirmations {
-    waiting: Vec<WaitingPush>,
-    held: BTreeMap<(Incarnation, CopyName), Serial>,
+    waiting_pushes: Vec<WaitingPush>,
+    held_versions: BTreeMap<(Incarnation, CopyName), Serial>,
 }
 
 #[derive(Debug)]
@@ -21,7 +21,7 @@ struct WaitingPush {
     reply: ReplyTo,
     name: CopyName,
     serial: Serial,
-    until: Timestamp,
+    deadline: Timestamp,
 }
 
 impl Confirmations {
@@ -33,12 +33,12 @@ impl Confirmations {
         serial: Serial,
     ) {
         let until = ctx.now.plus_ms(COPY_CONFIRMED_MS);
-        self.waiting.push(WaitingPush { reply, name, serial, until });
+        self.waiting_pushes.push(WaitingPush { reply, name, serial, deadline: until });
         self.answer_finished(ctx);
     }
 
     pub(super) fn waits_for(&self, name: &CopyName) -> bool {
-        self.waiting.iter().any(|push| push.name == *name)
+        self.waiting_pushes.iter().any(|push| push.name == *name)
     }
 
     /// Records that a member holds this version of state that this member has pushed or adopted.
@@ -49,38 +49,39 @@ impl Confirmations {
         name: CopyName,
         serial: Serial,
     ) {
-        let held = self.held.entry((from, name)).or_default();
+        let held = self.held_versions.entry((from, name)).or_default();
         *held = serial.max(*held);
         self.answer_finished(ctx);
     }
 
     /// Forgets what a member holds, because it may have restarted.
     pub(super) fn forget(&mut self, member: Incarnation) {
-        self.held.retain(|(holder, _), _| *holder != member);
+        self.held_versions.retain(|(holder, _), _| *holder != member);
     }
 
     /// Answers the pushes that a majority holds, and those that have timed out.
     pub(super) fn answer_finished(&mut self, ctx: &mut ShareContext<'_>) {
-        self.held
+        self.held_versions
             .retain(|(holder, name), _| ctx.connected.contains(holder) && !ctx.was_removed(name.0));
-        for push in std::mem::take(&mut self.waiting) {
+        for push in std::mem::take(&mut self.waiting_pushes) {
             if self.has_majority(ctx, &push) || !ctx.rules.hold(Rule::CopyOnMajority) {
                 ctx.answer(push.reply, Answer::Ok);
-            } else if push.until <= ctx.now {
+            } else if push.deadline <= ctx.now {
                 let message = format!(
                     "no majority has confirmed the state within {COPY_CONFIRMED_MS} ms. This member \
                      has it, and passes it on when the others are back"
                 );
                 ctx.refuse(push.reply, outcome_unknown(message));
             } else {
-                self.waiting.push(push);
+                self.waiting_pushes.push(push);
             }
         }
     }
 
     fn has_majority(&self, ctx: &ShareContext<'_>, push: &WaitingPush) -> bool {
         let holds = |voter: &&Incarnation| {
-            **voter == ctx.own || self.held.get(&(**voter, push.name.clone())) >= Some(&push.serial)
+            **voter == ctx.own_id
+                || self.held_versions.get(&(**voter, push.name.clone())) >= Some(&push.serial)
         };
         let is_majority =
             |voters: &[Incarnation]| voters.iter().filter(holds).count() > voters.len() / 2;

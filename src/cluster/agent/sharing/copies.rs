@@ -37,7 +37,7 @@ pub(super) struct CopyStore {
 #[derive(Debug)]
 struct PendingFetch {
     holder: Incarnation,
-    until: Timestamp,
+    deadline: Timestamp,
     /// The newest version that is known, and a member that holds it.
     newest: (Serial, Incarnation),
 }
@@ -64,7 +64,7 @@ impl CopyStore {
         store
     }
 
-    pub(super) fn kept(&self, now: Timestamp) -> Vec<KeptCopy> {
+    pub(super) fn to_kept_copies(&self, now: Timestamp) -> Vec<KeptCopy> {
         let all = self.published.iter().zip(self.serials.values());
         all.map(|((name, copy), serial)| KeptCopy {
             name: name.clone(),
@@ -88,7 +88,7 @@ impl CopyStore {
         application: SmolStr,
         bytes: Vec<u8>,
     ) {
-        let name = (ctx.own, application);
+        let name = (ctx.own_id, application);
         if let Err(error) = self.check_limits(ctx, &name, bytes.len()) {
             return ctx.refuse(reply, error);
         }
@@ -108,7 +108,7 @@ impl CopyStore {
         name: &CopyName,
         bytes: usize,
     ) -> Result<(), RequestError> {
-        if !ctx.is_alone {
+        if !ctx.is_standalone {
             ctx.check_data()?;
         }
         let before = self.published.get(name).map(|it| it.bytes.len());
@@ -136,7 +136,7 @@ impl CopyStore {
         application: SmolStr,
         serial: Serial,
     ) {
-        self.confirmations.wait(ctx, reply, (ctx.own, application), serial);
+        self.confirmations.wait(ctx, reply, (ctx.own_id, application), serial);
     }
 
     fn store(
@@ -159,14 +159,14 @@ impl CopyStore {
     }
 
     /// Handles a member's announcement that it holds these copies.
-    pub(super) fn on_holds(
+    pub(super) fn on_copy_versions(
         &mut self,
         ctx: &mut ShareContext<'_>,
         from: Incarnation,
         all: Vec<(CopyName, Serial)>,
     ) {
         for (name, serial) in all {
-            if name.0 == ctx.own || self.confirmations.waits_for(&name) {
+            if name.0 == ctx.own_id || self.confirmations.waits_for(&name) {
                 self.confirmations.record_holder(ctx, from, name.clone(), serial);
             }
             self.fetch_if_missing(ctx, name, (serial, from));
@@ -184,12 +184,17 @@ impl CopyStore {
             fetch.newest = fetch.newest.max(newest);
         } else if self.is_missing(ctx, &name, serial) && ctx.connected.contains(&holder) {
             let until = ctx.now.plus_ms(COPY_RETRY_MS);
-            self.fetches.insert(name.clone(), PendingFetch { holder, until, newest });
+            self.fetches.insert(name.clone(), PendingFetch { holder, deadline: until, newest });
             ctx.send(holder, SharedMessage::CopyRequest(name));
         }
     }
 
-    pub(super) fn on_wants(&self, ctx: &mut ShareContext<'_>, from: Incarnation, name: CopyName) {
+    pub(super) fn on_copy_request(
+        &self,
+        ctx: &mut ShareContext<'_>,
+        from: Incarnation,
+        name: CopyName,
+    ) {
         if let Some((&serial, copy)) = self.serials.get(&name).zip(self.published.get(&name)) {
             let (age_ms, bytes) = (copy.age_ms(ctx.now), copy.bytes.to_vec());
             ctx.send(from, SharedMessage::Copy { name, serial, age_ms, bytes });
@@ -228,7 +233,7 @@ impl CopyStore {
     /// Expires fetches and confirmations, drops the state of removed members, and resends the list
     /// of copies to one member.
     pub(super) fn poll(&mut self, ctx: &mut ShareContext<'_>) {
-        self.fetches.retain(|_, it| ctx.now < it.until);
+        self.fetches.retain(|_, it| ctx.now < it.deadline);
         self.confirmations.answer_finished(ctx);
         self.pass_to_successors(ctx);
         self.serials
@@ -308,7 +313,7 @@ mod tests {
     fn a_member_fetches_one_version_at_a_time_and_confirms_it_to_its_writer() {
         let (mut fixture, mut store) = (Fixture::new(), CopyStore::default());
         for (holder, number) in [(2, 1), (2, 2), (3, 3)] {
-            store.on_holds(
+            store.on_copy_versions(
                 &mut fixture.ctx(),
                 Incarnation(holder),
                 vec![(n2_copy(), serial(number))],
@@ -327,7 +332,11 @@ mod tests {
     fn fetch_is_retried_if_no_copy_arrives() {
         let (mut fixture, mut store) = (Fixture::new(), CopyStore::default());
         for _ in 0..2 {
-            store.on_holds(&mut fixture.ctx(), Incarnation(2), vec![(n2_copy(), serial(1))]);
+            store.on_copy_versions(
+                &mut fixture.ctx(),
+                Incarnation(2),
+                vec![(n2_copy(), serial(1))],
+            );
             assert_eq!(fixture.sent().len(), 1);
             fixture.now = fixture.now.plus_ms(COPY_RETRY_MS);
             store.poll(&mut fixture.ctx());
@@ -340,7 +349,7 @@ mod tests {
         fixture.connected.remove(&Incarnation(2));
         deliver(&mut store, &mut fixture, 1);
         fixture.now = fixture.now.plus_ms(100);
-        store.on_wants(&mut fixture.ctx(), Incarnation(3), n2_copy());
+        store.on_copy_request(&mut fixture.ctx(), Incarnation(3), n2_copy());
         let copy =
             SharedMessage::Copy { name: n2_copy(), serial: serial(1), age_ms: 600, bytes: vec![7] };
         assert_eq!(fixture.sent(), [(3, copy)]);

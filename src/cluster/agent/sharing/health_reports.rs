@@ -15,7 +15,7 @@ use std::sync::Arc;
 /// The report of this member, and those of the connected ones.
 #[derive(Debug, Default)]
 pub(super) struct HealthReports {
-    known: KnownReports,
+    known_reports: KnownReports,
     applications: ApplicationReports,
     /// The serial of this member's report. `None` until this node has set its alarms.
     serial: Option<Serial>,
@@ -25,13 +25,13 @@ pub(super) struct HealthReports {
 /// The reports at one moment. A copy is cheap.
 #[derive(Debug, Clone, Default)]
 pub(in crate::agent) struct KnownReports {
-    own: Arc<MemberReport>,
-    others: Arc<BTreeMap<Incarnation, (Serial, MemberReport)>>,
+    own_report: Arc<MemberReport>,
+    peer_reports: Arc<BTreeMap<Incarnation, (Serial, MemberReport)>>,
 }
 
 impl HealthReports {
-    pub(super) fn known(&self) -> KnownReports {
-        self.known.clone()
+    pub(super) fn known_reports(&self) -> KnownReports {
+        self.known_reports.clone()
     }
 
     pub(super) fn applications(&self) -> ApplicationReports {
@@ -39,7 +39,7 @@ impl HealthReports {
     }
 
     pub(super) fn set_alarms(&mut self, ctx: &mut ShareContext<'_>, alarms: Vec<ReportedAlarm>) {
-        Arc::make_mut(&mut self.known.own).alarms = alarms;
+        Arc::make_mut(&mut self.known_reports.own_report).alarms = alarms;
         self.send_changed(ctx);
     }
 
@@ -48,8 +48,8 @@ impl HealthReports {
         ctx: &mut ShareContext<'_>,
         applications: Vec<ApplicationReport>,
     ) {
-        self.applications.own_member = Some(ctx.own);
-        self.applications.own = Arc::new(applications);
+        self.applications.own_member = Some(ctx.own_id);
+        self.applications.own_reports = Arc::new(applications);
         self.send_changed(ctx);
     }
 
@@ -66,9 +66,10 @@ impl HealthReports {
         serial: Serial,
         report: MemberReport,
     ) {
-        let is_new = self.known.others.get(&from).is_none_or(|(known, _)| *known < serial);
+        let is_new =
+            self.known_reports.peer_reports.get(&from).is_none_or(|(known, _)| *known < serial);
         if is_new && ctx.connected.contains(&from) {
-            Arc::make_mut(&mut self.known.others).insert(from, (serial, report));
+            Arc::make_mut(&mut self.known_reports.peer_reports).insert(from, (serial, report));
             *ctx.view_is_stale = true;
         }
     }
@@ -81,9 +82,10 @@ impl HealthReports {
         serial: Serial,
         applications: Vec<ApplicationReport>,
     ) {
-        let is_newest = self.known.others.get(&from).is_some_and(|(known, _)| *known == serial);
-        if is_newest && self.applications.others.get(&from) != Some(&applications) {
-            Arc::make_mut(&mut self.applications.others).insert(from, applications);
+        let is_newest =
+            self.known_reports.peer_reports.get(&from).is_some_and(|(known, _)| *known == serial);
+        if is_newest && self.applications.peer_reports.get(&from) != Some(&applications) {
+            Arc::make_mut(&mut self.applications.peer_reports).insert(from, applications);
             *ctx.view_is_stale = true;
         }
     }
@@ -96,8 +98,8 @@ impl HealthReports {
 
     /// Sets the waits that this member knows of, and resends its report to one member.
     pub(super) fn poll(&mut self, ctx: &mut ShareContext<'_>, waits: Vec<CommitWait>) {
-        if self.known.own.waits != waits {
-            Arc::make_mut(&mut self.known.own).waits = waits;
+        if self.known_reports.own_report.waits != waits {
+            Arc::make_mut(&mut self.known_reports.own_report).waits = waits;
             self.serial = self.serial.map(|mut serial| serial.advance(ctx.boot));
             self.recipients.forget_all();
             *ctx.view_is_stale = true;
@@ -111,9 +113,11 @@ impl HealthReports {
 
     /// Drops the reports of disconnected members, because they would become stale.
     fn forget_absent(&mut self, ctx: &mut ShareContext<'_>) {
-        if !self.known.others.keys().all(|it| ctx.connected.contains(it)) {
-            Arc::make_mut(&mut self.known.others).retain(|it, _| ctx.connected.contains(it));
-            Arc::make_mut(&mut self.applications.others).retain(|it, _| ctx.connected.contains(it));
+        if !self.known_reports.peer_reports.keys().all(|it| ctx.connected.contains(it)) {
+            Arc::make_mut(&mut self.known_reports.peer_reports)
+                .retain(|it, _| ctx.connected.contains(it));
+            Arc::make_mut(&mut self.applications.peer_reports)
+                .retain(|it, _| ctx.connected.contains(it));
             *ctx.view_is_stale = true;
         }
     }
@@ -121,8 +125,8 @@ impl HealthReports {
     fn send_report(&mut self, ctx: &mut ShareContext<'_>) {
         let Some(serial) = self.serial.filter(|_| ctx.has_data()) else { return };
         for to in self.recipients.take_unsent(ctx.connected) {
-            let report = MemberReport::clone(&self.known.own);
-            let applications = self.applications.own.to_vec();
+            let report = MemberReport::clone(&self.known_reports.own_report);
+            let applications = self.applications.own_reports.to_vec();
             ctx.send(to, SharedMessage::HealthReport(serial, report, applications));
         }
     }
@@ -132,7 +136,7 @@ impl KnownReports {
     /// Returns the alarms of the other members, each with the name of its member.
     pub(in crate::agent) fn alarms(&self, state: &State) -> Vec<(String, ReportedAlarm)> {
         let members =
-            self.others.iter().filter_map(|(it, (_, own))| Some((state.member(*it)?, own)));
+            self.peer_reports.iter().filter_map(|(it, (_, own))| Some((state.member(*it)?, own)));
         members
             .flat_map(|(member, report)| {
                 report.alarms.iter().map(|alarm| (member.name.to_string(), alarm.clone()))
@@ -147,15 +151,15 @@ impl KnownReports {
         id: &str,
         resource: &str,
     ) -> bool {
-        self.others.get(&member).is_some_and(|(_, report)| {
+        self.peer_reports.get(&member).is_some_and(|(_, report)| {
             report.alarms.iter().any(|alarm| alarm.id == id && alarm.resource == resource)
         })
     }
 
     /// Returns one wait for each member and step. If the member names an application, that one is returned.
     pub(in crate::agent) fn waits(&self) -> Vec<CommitWait> {
-        let others = self.others.values().flat_map(|(_, report)| &report.waits);
-        let mut all: Vec<&CommitWait> = self.own.waits.iter().chain(others).collect();
+        let others = self.peer_reports.values().flat_map(|(_, report)| &report.waits);
+        let mut all: Vec<&CommitWait> = self.own_report.waits.iter().chain(others).collect();
         all.sort_by_key(|it| (&it.member, it.step, it.application.is_none()));
         all.dedup_by_key(|it| (&it.member, it.step));
         all.into_iter().cloned().collect()
@@ -183,12 +187,12 @@ mod tests {
                 Serial { boot, number },
                 report(id),
             );
-            let alarms = exchange.known().alarms(&fixture.state);
+            let alarms = exchange.known_reports().alarms(&fixture.state);
             assert_eq!(alarms, [("n2".to_owned(), report(expected).alarms.remove(0))]);
         }
         fixture.connected.remove(&Incarnation(2));
         exchange.on_link_changed(&mut fixture.ctx(), Incarnation(2));
-        assert_eq!(exchange.known().alarms(&fixture.state), []);
+        assert_eq!(exchange.known_reports().alarms(&fixture.state), []);
     }
 
     #[test]
@@ -215,6 +219,6 @@ mod tests {
         exchange.poll(&mut fixture.ctx(), vec![wait(None)]);
         let named = MemberReport { alarms: Vec::new(), waits: vec![wait(Some("routes"))] };
         exchange.on_report(&mut fixture.ctx(), Incarnation(2), Serial::default(), named);
-        assert_eq!(exchange.known().waits(), [wait(Some("routes"))]);
+        assert_eq!(exchange.known_reports().waits(), [wait(Some("routes"))]);
     }
 }

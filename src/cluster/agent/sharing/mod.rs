@@ -22,7 +22,7 @@ pub(crate) use self::copies::KeptCopy;
 use crate::agent::Agent;
 use crate::agent::effects::{Effects, ToPeer};
 use crate::agent::event::{Answer, ReplyTo};
-use crate::agent::sharing::commit_waits::WaitWatch;
+use crate::agent::sharing::commit_waits::CommitWaitTracker;
 use crate::agent::sharing::copies::CopyStore;
 use crate::agent::sharing::health_reports::HealthReports;
 use crate::agent::sharing::relay::Relay;
@@ -51,7 +51,7 @@ use std::sync::Arc;
 pub(in crate::agent) struct Sharing {
     next_poll_at: Timestamp,
     resent_at: Timestamp,
-    waits: WaitWatch,
+    waits: CommitWaitTracker,
     reports: HealthReports,
     relay: Relay,
     copies: CopyStore,
@@ -108,9 +108,9 @@ pub(in crate::agent) enum ShareEvent {
 /// The parts of the agent that the mechanisms use during one event.
 struct ShareContext<'a> {
     now: Timestamp,
-    own: Incarnation,
+    own_id: Incarnation,
     boot: u64,
-    is_alone: bool,
+    is_standalone: bool,
     /// The least memory that a member has for the encoded state.
     capacity: usize,
     /// True if it is time to resend what a member may have missed.
@@ -131,7 +131,7 @@ impl ShareContext<'_> {
 
     /// Returns whether the applied log says that another member is gone. It may not know a new one yet.
     fn was_removed(&self, member: Incarnation) -> bool {
-        member != self.own
+        member != self.own_id
             && member.0 < self.state.next_incarnation
             && self.state.member(member).is_none()
     }
@@ -171,12 +171,12 @@ impl Sharing {
 
     /// Returns the copies for the agent after a switch.
     pub(in crate::agent) fn kept_copies(&self, now: Timestamp) -> Vec<KeptCopy> {
-        self.copies.kept(now)
+        self.copies.to_kept_copies(now)
     }
 
     /// Returns the health reports of the members, for readers.
     pub(in crate::agent) fn reports(&self) -> KnownReports {
-        self.reports.known()
+        self.reports.known_reports()
     }
 
     /// Returns the replicated state of applications, for readers.
@@ -238,8 +238,8 @@ impl Sharing {
                 self.relay.on_request(ctx, RelayOrigin(from, serial), it)
             }
             SharedMessage::Reply(serial, it) => self.relay.on_reply(ctx, from, serial, it),
-            SharedMessage::CopyVersions(all) => self.copies.on_holds(ctx, from, all),
-            SharedMessage::CopyRequest(name) => self.copies.on_wants(ctx, from, name),
+            SharedMessage::CopyVersions(all) => self.copies.on_copy_versions(ctx, from, all),
+            SharedMessage::CopyRequest(name) => self.copies.on_copy_request(ctx, from, name),
             SharedMessage::Copy { name, serial, age_ms, bytes } => {
                 let copy = StateCopy::new(bytes, ctx.now, age_ms);
                 self.copies.on_copy(ctx, name, serial, copy);
@@ -286,11 +286,11 @@ impl Agent {
         let waits = if is_tick { commit_waits::current_waits(self) } else { BTreeSet::new() };
         let ctx = &mut ShareContext {
             now: self.ctx.now.monotonic,
-            own: self.ctx.parameters.incarnation,
+            own_id: self.ctx.parameters.incarnation,
             boot: self.ctx.parameters.boot.counter,
             capacity: smallest_state_capacity(&self.ctx),
-            is_alone: self.ctx.peers.is_alone,
-            should_resend: self.ctx.peers.may_repeat(&self.ctx.core, self.sharing.resent_at),
+            is_standalone: self.ctx.peers.is_standalone,
+            should_resend: self.ctx.peers.is_resend_due(&self.ctx.core, self.sharing.resent_at),
             conf: &self.ctx.node.conf_state(),
             state: &self.ctx.core.state,
             connected: self.ctx.peers.connected(),

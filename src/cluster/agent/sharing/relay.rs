@@ -14,14 +14,14 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The requests that this member has relayed, and those that it has got from others.
 ///
-/// Invariant: `arrived` is empty while there is a `waiting_receiver`.
+/// Invariant: `incoming_requests` is empty while there is a `waiting_receiver`.
 #[derive(Debug, Default)]
 pub(super) struct Relay {
     last_serial: Serial,
-    open: BTreeMap<Serial, OpenRelay>,
+    open_requests: BTreeMap<Serial, OpenRelay>,
     /// The serial of the last request of each member. A request that does not exceed it is dropped.
-    newest: BTreeMap<Incarnation, Serial>,
-    arrived: VecDeque<(RelayOrigin, RelayedRequest)>,
+    newest_serials: BTreeMap<Incarnation, Serial>,
+    incoming_requests: VecDeque<(RelayOrigin, RelayedRequest)>,
     /// The receiver of the next request that arrives.
     waiting_receiver: Option<ReplyTo>,
 }
@@ -32,7 +32,7 @@ struct OpenRelay {
     to: Incarnation,
     name: SmolStr,
     is_read: bool,
-    until: Timestamp,
+    deadline: Timestamp,
 }
 
 impl Relay {
@@ -49,8 +49,9 @@ impl Relay {
             Err(error) => return ctx.refuse(reply, error),
         };
         let (serial, until) = (self.last_serial.advance(ctx.boot), ctx.now.plus_ms(RELAY_MS));
-        let open = OpenRelay { reply, to, name: name.into(), is_read: request.is_read, until };
-        self.open.insert(serial, open);
+        let open =
+            OpenRelay { reply, to, name: name.into(), is_read: request.is_read, deadline: until };
+        self.open_requests.insert(serial, open);
         ctx.send(to, SharedMessage::Request(serial, request));
     }
 
@@ -64,7 +65,7 @@ impl Relay {
             let message = format!("this member has no connection to {name}");
             return Err(denied("quorate:member-unreachable", message));
         }
-        if self.open.len() >= RELAYS_MAX {
+        if self.open_requests.len() >= RELAYS_MAX {
             let message = format!("{RELAYS_MAX} requests wait for other members: try again later");
             return Err(denied("quorate:queue-full", message));
         }
@@ -78,7 +79,7 @@ impl Relay {
         serial: Serial,
         message: RelayedReply,
     ) {
-        let Entry::Occupied(open) = self.open.entry(serial) else { return };
+        let Entry::Occupied(open) = self.open_requests.entry(serial) else { return };
         if open.get().to != from {
             return;
         }
@@ -103,15 +104,15 @@ impl Relay {
         it: RelayedRequest,
     ) {
         let RelayOrigin(from, serial) = origin;
-        let newest = self.newest.entry(from).or_default();
+        let newest = self.newest_serials.entry(from).or_default();
         if serial <= *newest && ctx.rules.hold(Rule::RelayedOnce) {
             return;
         }
         *newest = serial;
-        if self.arrived.len() >= RELAYS_MAX {
+        if self.incoming_requests.len() >= RELAYS_MAX {
             return ctx.send(from, SharedMessage::Reply(serial, RelayedReply::Busy));
         }
-        self.arrived.push_back((origin, it));
+        self.incoming_requests.push_back((origin, it));
         if let Some(waiting_receiver) = self.waiting_receiver.take() {
             self.take_next(ctx, waiting_receiver);
         }
@@ -119,7 +120,7 @@ impl Relay {
 
     /// Answers with the next request of another member, now or when it arrives.
     pub(super) fn take_next(&mut self, ctx: &mut ShareContext<'_>, reply: ReplyTo) {
-        match self.arrived.pop_front() {
+        match self.incoming_requests.pop_front() {
             Some((origin, it)) => {
                 ctx.answer(reply, Answer::Shared(ShareAnswer::Relayed(origin, Box::new(it))));
             }
@@ -135,9 +136,9 @@ impl Relay {
     /// Fails the requests that have timed out, and forgets the members that were removed.
     pub(super) fn poll(&mut self, ctx: &mut ShareContext<'_>) {
         let (now, state) = (ctx.now, ctx.state);
-        self.fail_matching(ctx, "has not answered in time", |it| it.until <= now);
+        self.fail_matching(ctx, "has not answered in time", |it| it.deadline <= now);
         self.fail_matching(ctx, "was removed", |it| state.member(it.to).is_none());
-        self.newest.retain(|it, _| !ctx.was_removed(*it));
+        self.newest_serials.retain(|it, _| !ctx.was_removed(*it));
     }
 
     fn fail_matching(
@@ -147,8 +148,8 @@ impl Relay {
         is_match: impl Fn(&OpenRelay) -> bool,
     ) {
         let (ended, open) =
-            std::mem::take(&mut self.open).into_iter().partition(|(_, it)| is_match(it));
-        self.open = open;
+            std::mem::take(&mut self.open_requests).into_iter().partition(|(_, it)| is_match(it));
+        self.open_requests = open;
         for OpenRelay { reply, name, is_read, .. } in ended.into_values() {
             let error = if is_read {
                 denied("quorate:member-unreachable", format!("{name} {why}"))

@@ -42,10 +42,10 @@ impl Fixture {
     pub(super) fn ctx(&mut self) -> ShareContext<'_> {
         ShareContext {
             now: self.now,
-            own: Incarnation(1),
+            own_id: Incarnation(1),
             boot: 1,
             should_resend: true,
-            is_alone: false,
+            is_standalone: false,
             capacity: usize::MAX,
             conf: &self.conf,
             state: &self.state,

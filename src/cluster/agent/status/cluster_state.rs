@@ -57,14 +57,14 @@ impl Agent {
             wall: self.ctx.now.wall,
             last_seen_ms: self.ctx.peers.last_seen_ms(&self.ctx.core),
             connected: self.ctx.peers.connected().clone(),
-            broken_links: self.ctx.peers.links.broken().to_vec(),
+            broken_links: self.ctx.peers.links.broken_links().to_vec(),
             disks_full: self.ctx.peers.disks_full(&self.ctx.core),
             differences: self.ctx.peers.settings.differences(),
             member_info: Arc::clone(self.ctx.peers.settings.member_info()),
             confirm_within_s: self.ctx.confirm_within_s(),
             served_models: self.ctx.switchover.served(&self.ctx.state, self.ctx.applied),
             learner_timeout_ms: self.ctx.parameters.seeds.learner_timeout_ms,
-            excused_applications: self.member.excused_applications(&self.ctx, &reports),
+            excused_applications: self.member.exempt_applications(&self.ctx, &reports),
             awaited_applications: self.member.applications_elsewhere(&self.ctx, &reports),
             tracks_validators: self.ctx.tracks_validators(&self.ctx.state),
             validators: Arc::clone(&parameters.validators),
@@ -103,7 +103,7 @@ fn node_phase(ctx: &AgentContext) -> NodePhase {
         return NodePhase::Outdated;
     }
     match ctx.phase {
-        Phase::Recovering if ctx.state.members.is_empty() && !ctx.peers.is_alone => {
+        Phase::Recovering if ctx.state.members.is_empty() && !ctx.peers.is_standalone => {
             NodePhase::Joining
         }
         Phase::Recovering if ctx.state.previous_schema.is_some() => NodePhase::Converting,

@@ -84,7 +84,7 @@ impl Agent {
         };
         View {
             running: publish(&running),
-            has_member_applications: self.ctx.peers.applications.has_others(),
+            has_member_applications: self.ctx.peers.applications.has_relevant_remote(),
             oldest_revision: self.ctx.state.oldest_revision(),
             changed_bytes: self.ctx.state.kept_revisions.newest().map_or(0, |kept| kept.weight()),
             replaced_bytes: self.ctx.info.replaced_bytes,

@@ -90,7 +90,7 @@ impl OwnValidators {
 impl AgentContext {
     /// Returns whether absent validators stop changes in this state, and can be released.
     pub(in crate::agent) fn tracks_validators(&self, state: &State) -> bool {
-        state.level >= KNOWN_VALIDATORS || self.peers.is_alone
+        state.level >= KNOWN_VALIDATORS || self.peers.is_standalone
     }
 
     /// Adds a validator of this node, or withdraws it if there are no options.
@@ -175,7 +175,7 @@ impl AgentContext {
         name: String,
         may_release_required: bool,
     ) -> Result<(), RequestError> {
-        if !self.peers.is_alone {
+        if !self.peers.is_standalone {
             return Err(errors::not_upgraded("release of applications"));
         }
         self.check_release(&self.state, &name, may_release_required)?;

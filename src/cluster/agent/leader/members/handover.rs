@@ -34,7 +34,8 @@ impl Handover {
     /// successor, its device is still the best one.
     pub(in crate::agent::leader) fn poll(&mut self, ctx: &mut AgentContext) {
         let (own_id, now, term) = (ctx.parameters.incarnation, ctx.now.monotonic, ctx.node.term());
-        let Some((application, _)) = ctx.peers.applications.stuck(own_id).next() else {
+        let Some((application, _)) = ctx.peers.applications.stuck_applications(own_id).next()
+        else {
             self.search = None;
             return;
         };
@@ -60,7 +61,7 @@ impl Handover {
         if now < self.next_handover
             || ctx.peers.leader_failures.is_paused(now)
             || ctx.node.transferring_to().is_some()
-            || ctx.pair.partner_yields(ctx, &ctx.peers)
+            || ctx.pair.must_demote_partner(ctx, &ctx.peers)
         {
             return;
         }
@@ -83,7 +84,7 @@ impl SuccessorSearch {
         let (peers, own_id, now) = (&ctx.peers, ctx.parameters.incarnation, ctx.now.monotonic);
         let is_better = |voter| {
             !peers.applications.is_fitness_changing(voter)
-                && peers.compare(ctx, voter, own_id).is_clearly_better()
+                && peers.compare_as_leaders(ctx, voter, own_id).is_clearly_better()
         };
         let has_better_voter = ctx.node.best_voter_where(is_better).is_some();
         self.better_voter_since = has_better_voter.then(|| self.better_voter_since.unwrap_or(now));
@@ -107,7 +108,7 @@ impl SuccessorSearch {
     fn log_no_handover(&mut self, ctx: &AgentContext, application: &str) {
         let peers = &ctx.peers;
         let failed_as_leader = |voter| {
-            peers.leader_failures.expected(voter).is_some()
+            peers.leader_failures.expected_backlog(voter).is_some()
                 && !peers.applications.has_failure(voter)
         };
         if self.has_logged || self.better_voter_since.is_some() {

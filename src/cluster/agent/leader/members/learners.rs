@@ -30,7 +30,10 @@ impl LeaderRole {
     /// Leaves a joint configuration, or gives their votes to learners that are up and have caught
     /// up (PROTOCOL L8). Removes learners that stay silent (G3).
     pub(in crate::agent::leader) fn update_voters(&mut self, ctx: &mut AgentContext) {
-        if ctx.peers.is_alone || ctx.head.state().is_none() || ctx.node.has_pending_membership() {
+        if ctx.peers.is_standalone
+            || ctx.head.state().is_none()
+            || ctx.node.has_pending_membership()
+        {
             return;
         }
         let conf = ctx.node.conf_state();
@@ -100,7 +103,7 @@ fn is_ready_to_vote(ctx: &AgentContext, learner: Incarnation) -> bool {
     member.is_some_and(|member| member.is_up)
         && !is_busy
         && ctx.peers.connected().contains(&learner)
-        && !ctx.pair.withholds_vote(ctx, &ctx.peers)
+        && !ctx.pair.must_delay_promotion(ctx, &ctx.peers)
         && matched > 0
         && matched.saturating_add(CAUGHT_UP_ENTRIES) > ctx.node.last_index().0
         && last_keepalive.is_some_and(|at| ctx.now.monotonic.ms_since(at) < SUSPECT_SILENCE_MS)

@@ -28,10 +28,10 @@ impl LeaderRole {
         propose_partner_down(ctx);
         let Some(partner) = ctx.pair.partner() else { return };
 
-        ctx.pair.arm_if_alone(&ctx.core);
+        ctx.pair.arm_if_only_voter(&ctx.core);
         if ctx.node.is_only_voter() || ctx.node.has_pending_membership() {
             self.last_arming = None;
-        } else if ctx.pair.partner_yields(ctx, &ctx.peers) {
+        } else if ctx.pair.must_demote_partner(ctx, &ctx.peers) {
             let role = RoleChange::Learner(partner);
             let change = |context| MembershipChange::Simple { role, context };
             propose_voter_change(ctx, change, MemberChange::Yielded { incarnation: partner });
@@ -42,7 +42,7 @@ impl LeaderRole {
 
     /// Proposes `Paired`. Both vote, so the entry follows all that one card has committed alone.
     fn arm_both(&mut self, ctx: &mut AgentContext, partner: Incarnation) {
-        let Some(card) = ctx.pair.partner_card(ctx, &ctx.peers) else { return };
+        let Some(card) = ctx.pair.partner_state(ctx, &ctx.peers) else { return };
         let should_arm = ctx.parameters.seeds.is_pair() && !ctx.switchover.is_decided();
         if !should_arm || card.is_armed && ctx.pair.is_armed(ctx) {
             return;
@@ -90,7 +90,7 @@ pub(in crate::agent::leader) fn check_pair_not_full(
 ) -> Result<(), RequestError> {
     let members = ctx.head.state().map_or(0, |head| head.members.len());
     let is_pair =
-        ctx.parameters.seeds.is_pair() || ctx.pair.partner_card(ctx, &ctx.peers).is_some();
+        ctx.parameters.seeds.is_pair() || ctx.pair.partner_state(ctx, &ctx.peers).is_some();
     if is_pair && members >= 2 {
         return Err(errors::operation_failed(
             "a pair takes no third member: remove a card, or start both without the setting `pair`",

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 pub(in crate::agent::member) struct ActiveOnly {
     instances: BTreeMap<String, ActiveOnlyApplication>,
     /// True while this member has contact with a second cluster.
-    is_contested: bool,
+    sees_foreign_cluster: bool,
 }
 
 struct ActiveOnlyApplication {
@@ -38,7 +38,7 @@ enum Stage {
     /// This is the tenure as the application knows it.
     Active(Tenure),
     /// It is standby, but its last hook may not have returned.
-    Releasing,
+    Deactivating,
 }
 
 impl ActiveOnly {
@@ -70,7 +70,7 @@ impl ActiveOnly {
 
     fn hooks(&self) -> BTreeMap<String, HookState> {
         let hooks = |it: &ActiveOnlyApplication| match it.stage {
-            Stage::Active(_) | Stage::Releasing => HookState::MayRun,
+            Stage::Active(_) | Stage::Deactivating => HookState::MayRun,
             Stage::New | Stage::Standby => HookState::Idle,
         };
         self.instances.iter().map(|(name, it)| (name.clone(), hooks(it))).collect()
@@ -90,13 +90,13 @@ impl ActiveOnlyApplication {
                     || known.until.0.abs_diff(tenure.until.0) >= PERMIT_STEP_MS;
                 has_changed.then_some((Stage::Active(tenure), RoleStep::Extend(tenure.until)))?
             }
-            (Stage::Active(_), _) => (Stage::Releasing, RoleStep::Standby),
+            (Stage::Active(_), _) => (Stage::Deactivating, RoleStep::Standby),
             (Stage::New | Stage::Standby, Some(tenure)) if self.may_activate(ctx, name, tenure) => {
                 let Tenure { number, until, .. } = tenure;
                 (Stage::Active(tenure), RoleStep::Activate { tenure: number, until })
             }
             (Stage::New, _) => (Stage::Standby, RoleStep::Standby),
-            (Stage::Standby | Stage::Releasing, _) => return None,
+            (Stage::Standby | Stage::Deactivating, _) => return None,
         };
 
         self.stage = stage;
@@ -125,7 +125,7 @@ impl MemberRole {
             }
         }
         if !ctx.node.is_leader() {
-            self.participants.applications.end_waits();
+            self.participants.applications.reset_standby_waits();
         }
         ctx.peers.report_hooks(&mut ctx.core, self.active_only.hooks());
     }
@@ -136,7 +136,8 @@ impl MemberRole {
         let ended_hooks = ctx.peers.take_ended_hooks(now);
         let is_contested = ctx.info.foreign_members.has_recent(now);
         let is_newly_contested =
-            !std::mem::replace(&mut self.active_only.is_contested, is_contested) && is_contested;
+            !std::mem::replace(&mut self.active_only.sees_foreign_cluster, is_contested)
+                && is_contested;
 
         let mut deactivated = Vec::new();
         for (name, it) in &mut self.active_only.instances {
@@ -147,7 +148,7 @@ impl MemberRole {
 
             let is_late = ended_hooks.contains(name) && ctx.rules.hold(Rule::LateHookIsRepaired);
             let Some(step) = it.step(ctx, name, is_late || is_newly_contested) else { continue };
-            if it.stage == Stage::Releasing {
+            if it.stage == Stage::Deactivating {
                 it.repeat_at = None;
                 deactivated.push(participant);
             }
@@ -165,9 +166,9 @@ impl MemberRole {
         ctx: &AgentContext,
         now: Timestamp,
     ) -> Option<Timestamp> {
-        let ActiveOnly { instances: all, is_contested } = &self.active_only;
+        let ActiveOnly { instances: all, sees_foreign_cluster: is_contested } = &self.active_only;
         let is_open = ctx.peers.tenures.current.is_none() || *is_contested;
-        (ctx.peers.is_alone && !all.is_empty() && is_open).then(|| now.plus_ms(KEEPALIVE_MS))
+        (ctx.peers.is_standalone && !all.is_empty() && is_open).then(|| now.plus_ms(KEEPALIVE_MS))
     }
 
     /// Lets an application validate, because it has received the full configuration in this tenure.
@@ -183,9 +184,9 @@ impl MemberRole {
     }
 
     /// Records that the last hook of an application has returned.
-    pub(in crate::agent) fn on_application_released(&mut self, connection: ParticipantId) {
+    pub(in crate::agent) fn on_application_deactivated(&mut self, connection: ParticipantId) {
         if let Some(it) = self.active_only.by_connection(connection)
-            && it.stage == Stage::Releasing
+            && it.stage == Stage::Deactivating
         {
             it.stage = Stage::Standby;
         }
@@ -203,8 +204,8 @@ impl MemberRole {
     }
 
     /// Returns whether an application has yet to report that its last hook has returned.
-    pub(in crate::agent) fn is_releasing(&self) -> bool {
-        self.active_only.instances.values().any(|it| it.stage == Stage::Releasing)
+    pub(in crate::agent) fn is_deactivating(&self) -> bool {
+        self.active_only.instances.values().any(|it| it.stage == Stage::Deactivating)
     }
 
     /// Returns whether an application is active only. Until it has attached here, the other members know that.

@@ -36,11 +36,11 @@ pub(in crate::agent::member) struct Application {
     pub(in crate::agent::member) connection: ParticipantId,
     pub(in crate::agent::member) status: ApplicationStatus,
     /// The unanswered calls, oldest first. The application works on one at a time.
-    calls: VecDeque<CallId>,
+    open_calls: VecDeque<CallId>,
     /// When the timeout of the oldest call began, or when the connection was closed.
-    since: Timestamp,
+    timer_started_at: Timestamp,
     /// True if its last answer was fast enough that calls for several changes may be queued for it.
-    pub(in crate::agent::member) is_quick: bool,
+    pub(in crate::agent::member) is_fast: bool,
     /// True while it applies an earlier change, so that it has not seen its oldest call.
     is_applying: bool,
     /// While it is standby on the leader: since when a validation has waited for it.
@@ -72,37 +72,40 @@ impl Application {
         self.registration.validates || self.registration.prepares || self.registration.rewrites
     }
 
-    fn end_wait(&mut self) {
+    fn reset_standby_wait(&mut self) {
         self.awaited_since = None;
         self.has_wait_expired = false;
     }
 
     /// Records a call that it must answer.
     pub(in crate::agent::member) fn record_call(&mut self, now: Now, call: CallId) {
-        if self.calls.is_empty() {
-            self.since = now.monotonic;
+        if self.open_calls.is_empty() {
+            self.timer_started_at = now.monotonic;
         }
-        self.calls.push_back(call);
+        self.open_calls.push_back(call);
     }
 
     /// Returns when its oldest call times out, or when its registration ends.
     fn deadline(&self) -> Option<Timestamp> {
         match self.status {
-            ApplicationStatus::Disconnected => Some(self.since.plus_ms(VALIDATOR_AWAY_MS)),
+            ApplicationStatus::Disconnected => {
+                Some(self.timer_started_at.plus_ms(VALIDATOR_AWAY_MS))
+            }
             ApplicationStatus::TimedOut | ApplicationStatus::OtherModels => None,
             ApplicationStatus::Standby => {
                 let since = self.awaited_since.filter(|_| !self.has_wait_expired)?;
                 Some(since.plus_ms(self.registration.deadline_ms))
             }
-            ApplicationStatus::Joining | ApplicationStatus::Validating => {
-                self.calls.front().map(|_| self.since.plus_ms(self.allowed_ms()))
-            }
+            ApplicationStatus::Joining | ApplicationStatus::Validating => self
+                .open_calls
+                .front()
+                .map(|_| self.timer_started_at.plus_ms(self.call_timeout_ms())),
         }
     }
 
     /// Returns the timeout of its oldest call. While it applies a change, that is nearly all the time
     /// that the leader grants. There must be a limit, or a hook that hangs would block all changes.
-    fn allowed_ms(&self) -> u64 {
+    fn call_timeout_ms(&self) -> u64 {
         let deadline_ms = self.registration.deadline_ms;
         if self.is_applying {
             deadline_ms.saturating_mul(2).saturating_add(APPLYING_GRACE_MS)
@@ -128,10 +131,10 @@ impl Applications {
     }
 
     /// Returns the applications for whose verdict a change waits, each with its oldest call.
-    pub(in crate::agent::member) fn awaited(&self) -> impl Iterator<Item = (&str, CallId)> {
+    pub(in crate::agent::member) fn awaited_calls(&self) -> impl Iterator<Item = (&str, CallId)> {
         let validating =
             self.attached.values().filter(|it| it.status == ApplicationStatus::Validating);
-        validating.filter_map(|it| Some((&*it.registration.name, *it.calls.front()?)))
+        validating.filter_map(|it| Some((&*it.registration.name, *it.open_calls.front()?)))
     }
 
     /// Returns the numbers and paths of everything that the log must list.
@@ -145,7 +148,7 @@ impl Applications {
     }
 
     /// Returns the required applications that do not take part.
-    pub(in crate::agent::member) fn missing(
+    pub(in crate::agent::member) fn missing_required(
         &self,
     ) -> impl Iterator<Item = &(String, RequiredPaths)> {
         self.required.values().filter(|(name, _)| {
@@ -157,7 +160,11 @@ impl Applications {
 
     /// Makes a validation on the leader wait for the applications with these numbers, if they are
     /// about to become active. Returns whether it must wait (PROTOCOL AO6).
-    pub(in crate::agent::member) fn await_standby(&mut self, now: Now, validators: &[u32]) -> bool {
+    pub(in crate::agent::member) fn start_standby_wait(
+        &mut self,
+        now: Now,
+        validators: &[u32],
+    ) -> bool {
         let mut is_awaited = false;
         for (number, it) in &mut self.attached {
             let ApplicationRegistration { name, is_on_trial: has_other_models, .. } =
@@ -182,14 +189,14 @@ impl Applications {
     }
 
     /// Resets the waits for standby applications, because this member does not lead.
-    pub(in crate::agent::member) fn end_waits(&mut self) {
-        self.attached.values_mut().for_each(Application::end_wait);
+    pub(in crate::agent::member) fn reset_standby_waits(&mut self) {
+        self.attached.values_mut().for_each(Application::reset_standby_wait);
     }
 
     pub(in crate::agent::member) fn end_standby(&mut self, connection: ParticipantId) {
         if let Some(it) = self.by_connection(connection) {
             it.status = ApplicationStatus::Joining;
-            it.end_wait();
+            it.reset_standby_wait();
         }
     }
 
@@ -197,7 +204,10 @@ impl Applications {
     pub(in crate::agent::member) fn present_among(&self, numbers: &[u32]) -> BTreeSet<String> {
         let required = numbers.iter().filter_map(|number| self.required.get(number));
         let names = required.map(|(name, _)| name);
-        names.filter(|name| self.missing().all(|(missing, _)| missing != *name)).cloned().collect()
+        names
+            .filter(|name| self.missing_required().all(|(missing, _)| missing != *name))
+            .cloned()
+            .collect()
     }
 
     /// Returns the names of the applications with these numbers that validate.
@@ -219,19 +229,19 @@ impl Applications {
         call: CallId,
         awaited: Option<CallId>,
     ) {
-        let Some(it) = self.attached.values_mut().find(|it| it.calls.contains(&call)) else {
+        let Some(it) = self.attached.values_mut().find(|it| it.open_calls.contains(&call)) else {
             return;
         };
-        let is_oldest = it.calls.front() == Some(&call);
-        it.calls.retain(|open| *open != call);
+        let is_oldest = it.open_calls.front() == Some(&call);
+        it.open_calls.retain(|open| *open != call);
         if !is_oldest {
             // The socket answers for an edit of the application itself, before older calls.
             return;
         }
         // The socket answers a withdrawn call at once, which says nothing about the application.
-        it.is_quick = now.monotonic.ms_since(it.since) <= VALIDATOR_QUICK_MS
-            && (it.is_quick || awaited == Some(call));
-        it.since = now.monotonic;
+        it.is_fast = now.monotonic.ms_since(it.timer_started_at) <= VALIDATOR_QUICK_MS
+            && (it.is_fast || awaited == Some(call));
+        it.timer_started_at = now.monotonic;
         if it.status == ApplicationStatus::TimedOut {
             it.status = ApplicationStatus::Joining;
         }
@@ -267,9 +277,9 @@ impl Applications {
             registration,
             connection,
             status,
-            calls,
-            since,
-            is_quick: false,
+            open_calls: calls,
+            timer_started_at: since,
+            is_fast: false,
             is_applying: false,
             awaited_since: None,
             has_wait_expired: false,
@@ -290,7 +300,7 @@ impl MemberRole {
                 matches!(it.status, ApplicationStatus::Standby | ApplicationStatus::OtherModels)
             })
         };
-        applications.missing().any(|(name, _)| !is_ready(name))
+        applications.missing_required().any(|(name, _)| !is_ready(name))
     }
 
     /// Excludes an application from validation, because this member is no longer active.
@@ -303,7 +313,7 @@ impl MemberRole {
         let Some((&number, it)) = all.find(|(_, it)| it.connection == connection) else { return };
 
         it.status = ApplicationStatus::Standby;
-        it.calls.clear();
+        it.open_calls.clear();
         self.withdraw_all(ctx, |request| request.validators.contains(&number));
     }
 
@@ -348,7 +358,7 @@ impl MemberRole {
     pub(in crate::agent) fn on_application_applied(&mut self, now: Now, connection: ParticipantId) {
         if let Some(it) = self.participants.applications.by_connection(connection) {
             it.is_applying = false;
-            it.since = now.monotonic;
+            it.timer_started_at = now.monotonic;
         }
     }
 
@@ -359,8 +369,8 @@ impl MemberRole {
         else {
             return;
         };
-        (it.status, it.since) = (ApplicationStatus::Disconnected, ctx.now.monotonic);
-        it.calls.clear();
+        (it.status, it.timer_started_at) = (ApplicationStatus::Disconnected, ctx.now.monotonic);
+        it.open_calls.clear();
         if ctx.rules.hold(Rule::DeadIsNo) {
             self.refuse_on_behalf_of(ctx, number, "it disconnected before it answered");
         } else {
@@ -416,11 +426,10 @@ impl MemberRole {
             let Some((&number, it)) = attached.iter_mut().find(|(_, it)| is_due(it)) else {
                 return;
             };
-            if let Some(&of) = it.calls.front() {
+            if let Some(&call_id) = it.open_calls.front() {
                 it.status = ApplicationStatus::TimedOut;
-                let reason = format!("it did not answer within {} ms", it.allowed_ms());
-                let call =
-                    HookCall { participant: it.connection, call: Hook::Late { call_id: of } };
+                let reason = format!("it did not answer within {} ms", it.call_timeout_ms());
+                let call = HookCall { participant: it.connection, call: Hook::Late { call_id } };
                 ctx.effects.hooks.push(call);
                 ctx.report_validator(&it.registration.name, false);
                 self.refuse_on_behalf_of(ctx, number, &reason);

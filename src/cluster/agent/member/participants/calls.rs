@@ -10,7 +10,7 @@ use crate::agent::member::MemberRole;
 use crate::agent::member::participants::applications::{ApplicationStatus, is_registered};
 use crate::agent::member::participants::validation_requests::send_verdict;
 use crate::agent::member::participants::{
-    CallKind, OpenCall, Pace, Participants, SlotId, Validation, ValidationStage,
+    CallKind, LastAnswer, OpenCall, Participants, SlotId, Validation, ValidationStage,
 };
 use crate::agent::role_event::RoleEvent;
 use crate::limits::{PREPARE_LEASE_MS, VALIDATOR_QUICK_MS};
@@ -59,19 +59,20 @@ impl Participants {
             // Calls for later changes must not delay the first change beyond the leader's timeout.
             let application = self.applications.attached.get(&call.1);
             let is_slow =
-                |presence, is_quick: bool| presence == ApplicationStatus::Validating && !is_quick;
+                |presence, is_fast: bool| presence == ApplicationStatus::Validating && !is_fast;
             parent.queued_calls.contains(call)
-                || application.is_some_and(|it| is_slow(it.status, it.is_quick))
+                || application.is_some_and(|it| is_slow(it.status, it.is_fast))
                 || self.linked(call.1).is_some()
-                    && !self.paces.get(&call.1).is_some_and(|it| it.is_quick)
+                    && !self.last_answers.get(&call.1).is_some_and(|it| it.is_fast)
         })
     }
 
     /// Records the answer to a call, if it was in the pipeline of a linked participant.
-    fn record_pace(&mut self, now: Now, call: OpenCall) {
+    fn record_last_answer(&mut self, now: Now, call: OpenCall) {
         if self.linked(call.validator).is_some_and(|it| it.has_pipeline) {
-            let is_quick = now.monotonic.ms_since(self.call_started_at(call)) <= VALIDATOR_QUICK_MS;
-            self.paces.insert(call.validator, Pace { answered_at: now.monotonic, is_quick });
+            let is_fast = now.monotonic.ms_since(self.call_started_at(call)) <= VALIDATOR_QUICK_MS;
+            self.last_answers
+                .insert(call.validator, LastAnswer { answered_at: now.monotonic, is_fast });
         }
     }
 }
@@ -100,7 +101,7 @@ impl MemberRole {
         let Some(validation) = participants.validations.get(&slot) else { return false };
         if validation.stage == ValidationStage::NotStarted {
             return self.may_begin(ctx, validation)
-                && !self.awaits_activation(ctx, slot)
+                && !self.start_activation_wait(ctx, slot)
                 && self.begin_calls(ctx, slot);
         }
         if participants.waits_for_parent(validation) {
@@ -144,11 +145,11 @@ impl MemberRole {
             && !validation.validators.iter().any(is_joining)
     }
 
-    fn awaits_activation(&mut self, ctx: &AgentContext, slot: SlotId) -> bool {
+    fn start_activation_wait(&mut self, ctx: &AgentContext, slot: SlotId) -> bool {
         let Participants { validations, applications, .. } = &mut self.participants;
         validations.get(&slot).is_some_and(|it| {
             it.leader == ctx.parameters.incarnation
-                && applications.await_standby(ctx.now, &it.validators)
+                && applications.start_standby_wait(ctx.now, &it.validators)
         })
     }
 
@@ -176,13 +177,14 @@ impl MemberRole {
         let Some(Validation { request, leader, .. }) = participants.validations.get(&slot) else {
             unreachable!("only open questions are refused")
         };
-        let is_first = ctx.state.revision == Revision(0) || ctx.peers.is_alone && !ctx.is_serving;
+        let is_first =
+            ctx.state.revision == Revision(0) || ctx.peers.is_standalone && !ctx.is_serving;
         if is_first && request.session.is_none() || !ctx.rules.hold(Rule::RequiredBlocks) {
             return false;
         }
 
         let mut starting = Vec::new();
-        let missing: Vec<_> = participants.applications.missing().collect();
+        let missing: Vec<_> = participants.applications.missing_required().collect();
         for (name, data) in missing {
             let is_standby = *leader != ctx.parameters.incarnation;
             if ctx.is_released_here(name)
@@ -192,7 +194,7 @@ impl MemberRole {
             {
                 continue;
             }
-            if !self.may_abstain(ctx, name, data, request) {
+            if !self.may_defer_to_others(ctx, name, data, request) {
                 let reason = if participants.applications.has_other_models(name) {
                     APPLICATION_AWAITS_MODELS
                 } else {
@@ -220,7 +222,7 @@ impl MemberRole {
         kind: CallKind,
         validator: u32,
     ) -> bool {
-        if self.should_skip_released(ctx, slot, validator) {
+        if self.skip_if_released(ctx, slot, validator) {
             return false;
         }
 
@@ -257,7 +259,7 @@ impl MemberRole {
             CallKind::Rewrite => Hook::Rewrite { id, change },
             CallKind::Validate => Hook::Validate { id, change },
             CallKind::Prepare => {
-                validation.prepared.push((participant, id));
+                validation.prepare_calls.push((participant, id));
                 Hook::Prepare { id, change }
             }
         };
@@ -281,7 +283,7 @@ impl MemberRole {
         });
         participants.applications.record_answer(ctx.now, call, answered.map(|_| call));
         if let Some((slot, open @ OpenCall { validator, .. })) = answered {
-            participants.record_pace(ctx.now, open);
+            participants.record_last_answer(ctx.now, open);
             if participants.failures.timed_out_linked.remove(&validator) {
                 ctx.role_events.push(RoleEvent::LinkedRecovered);
             }
@@ -332,7 +334,7 @@ impl MemberRole {
                     if is_due(participants.deadline_of_call(call)) =>
                 {
                     let waited = participants.linked(validator).map_or(0, |it| it.deadline_ms);
-                    self.participants.paces.remove(&validator);
+                    self.participants.last_answers.remove(&validator);
                     self.participants.failures.timed_out_linked.insert(validator);
                     self.refuse_on_behalf_of(
                         ctx,
@@ -373,7 +375,7 @@ impl MemberRole {
     /// Releases a validation and sends its verdict. The leader must repeat the requests stacked on it.
     fn finish_validation(&mut self, ctx: &mut AgentContext, slot: SlotId, verdict: Verdict) {
         let mut verdict = Some(verdict);
-        for it in self.release_validation(ctx, slot).iter().rev() {
+        for it in self.abort_validation(ctx, slot).iter().rev() {
             let verdict = verdict.take().unwrap_or(Verdict::Stale);
             send_verdict(ctx, it.leader, it.request.id(), verdict);
         }

@@ -11,7 +11,7 @@ use quorate_model::state::alarms::APPLICATION_MISSING;
 
 impl MemberRole {
     /// Returns whether this member leaves the verdict of a missing application to the other members.
-    pub(in crate::agent::member) fn may_abstain(
+    pub(in crate::agent::member) fn may_defer_to_others(
         &self,
         ctx: &AgentContext,
         name: &String,
@@ -41,19 +41,19 @@ impl MemberRole {
     }
 
     /// Returns the required applications whose absence blocks no change of shared data.
-    pub(in crate::agent) fn excused_applications(
+    pub(in crate::agent) fn exempt_applications(
         &self,
         ctx: &AgentContext,
         reports: &KnownReports,
     ) -> Vec<String> {
-        let is_excused = |name: &&String| {
+        let is_exempt = |name: &&String| {
             self.is_new_learner_without(ctx, name)
                 || allows_substitutes(ctx, ctx.state.policy) && runs_elsewhere(ctx, reports, name)
         };
         let required = self.participants.applications.required.values().map(|(name, _)| name);
         let standby =
             required.filter(|name| !ctx.node.is_leader() && self.is_active_only(ctx, name));
-        self.unattached_applications().iter().filter(is_excused).chain(standby).cloned().collect()
+        self.unattached_applications().iter().filter(is_exempt).chain(standby).cloned().collect()
     }
 
     /// Returns the required applications that run only on other members, which clients should use instead.
@@ -76,7 +76,7 @@ impl MemberRole {
 
 fn allows_substitutes(ctx: &AgentContext, policy: Policy) -> bool {
     policy != Policy::FullySynchronous
-        && !ctx.peers.is_alone
+        && !ctx.peers.is_standalone
         && ctx.rules.hold(Rule::StartersAbstain)
 }
 

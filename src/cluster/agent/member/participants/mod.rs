@@ -12,7 +12,7 @@ pub(super) mod validation_requests;
 use crate::agent::context::AgentContext;
 use crate::agent::member::MemberRole;
 use crate::agent::member::participants::applications::Applications;
-use crate::agent::member::participants::released_applications::Failures;
+use crate::agent::member::participants::released_applications::ParticipantFailures;
 use crate::agent::member::participants::validation_requests::send_verdict;
 use crate::agent::member::startup::DeliveredConfig;
 use crate::agent::request::validation::{
@@ -40,11 +40,11 @@ use std::collections::{BTreeMap, VecDeque};
 pub(in crate::agent) struct Participants {
     pub(super) linked: Vec<LocalParticipant>,
     /// The latest answer of each participant with a pipeline, by its number.
-    pub(super) paces: BTreeMap<u32, Pace>,
+    pub(super) last_answers: BTreeMap<u32, LastAnswer>,
     pub(super) applications: Applications,
-    pub(super) failures: Failures,
+    pub(super) failures: ParticipantFailures,
     /// `None` until the participants have received the configuration.
-    pub(in crate::agent) delivered: Option<DeliveredConfig>,
+    pub(in crate::agent) delivered_config: Option<DeliveredConfig>,
     pub(super) validations: BTreeMap<SlotId, Validation>,
     /// The validation requests whose base revision is not applied here yet, oldest first.
     pub(super) early_requests: VecDeque<ReceivedValidation>,
@@ -84,10 +84,10 @@ impl LocalParticipant {
 
 /// The latest answer of a linked participant with a pipeline.
 #[derive(Clone, Copy)]
-pub(super) struct Pace {
+pub(super) struct LastAnswer {
     pub(super) answered_at: Timestamp,
     /// True if the answer was fast enough that calls for several changes may be queued.
-    pub(super) is_quick: bool,
+    pub(super) is_fast: bool,
 }
 
 /// A change that the participants are validating, or that they have prepared and that waits for the
@@ -102,7 +102,7 @@ pub(super) struct Validation {
     pub(super) queued_calls: VecDeque<(CallKind, u32)>,
     pub(super) open_call: Option<OpenCall>,
     /// The calls of `Prepare`, including an unanswered one.
-    pub(super) prepared: Vec<(ParticipantId, CallId)>,
+    pub(super) prepare_calls: Vec<(ParticipantId, CallId)>,
     /// The time at which a prepared change is released if no decision arrives.
     pub(super) lease_end: Timestamp,
 }
@@ -154,13 +154,13 @@ impl Participants {
         linked.sort_by_key(|participant| (participant.priority, participant.id));
         let applications = Applications::new(required);
         let (validations, early_requests) = (BTreeMap::new(), VecDeque::new());
-        let paces = BTreeMap::new();
+        let last_answers = BTreeMap::new();
         Self {
             linked,
-            paces,
+            last_answers,
             applications,
-            failures: Failures::default(),
-            delivered: None,
+            failures: ParticipantFailures::default(),
+            delivered_config: None,
             validations,
             early_requests,
             next_call_id: 1,
@@ -195,7 +195,9 @@ impl Participants {
 
     /// Returns when the timeout of a call began. In a pipeline, it waits for the calls before it.
     pub(super) fn call_started_at(&self, call: OpenCall) -> Timestamp {
-        self.paces.get(&call.validator).map_or(call.made_at, |it| it.answered_at.max(call.made_at))
+        self.last_answers
+            .get(&call.validator)
+            .map_or(call.made_at, |it| it.answered_at.max(call.made_at))
     }
 
     /// Returns the undecided validation on whose result this one is based.
@@ -238,7 +240,7 @@ impl Participants {
 
     /// Returns whether a linked participant has processed the full configuration.
     pub(super) fn has_started(&self, id: ParticipantId) -> bool {
-        self.delivered.as_ref().is_some_and(|delivered| delivered.has_started(id))
+        self.delivered_config.as_ref().is_some_and(|delivered| delivered.has_started(id))
     }
 
     /// Returns whether an undecided validation that concerns this validator has started.
@@ -305,7 +307,7 @@ impl Participants {
         let call = validation.open_call?;
         let application = self.applications.attached.get(&call.validator).map(|it| it.connection);
         let linked = self.linked(call.validator).filter(|it| it.has_pipeline).map(|it| it.id);
-        let is_prepare = validation.prepared.iter().any(|(_, id)| *id == call.id);
+        let is_prepare = validation.prepare_calls.iter().any(|(_, id)| *id == call.id);
         application.or(linked).filter(|_| !is_prepare).map(|validator| (validator, call.id))
     }
 
@@ -371,13 +373,13 @@ impl MemberRole {
         slot: u64,
     ) {
         self.participants.early_requests.retain(|it| it.slot() != (term, slot));
-        self.release_validation(ctx, (term, slot));
+        self.abort_validation(ctx, (term, slot));
         self.advance_validations(ctx);
     }
 
     /// Releases a validation and those that are stacked on it, newest first. Returns them in this
     /// order.
-    pub(super) fn release_validation(
+    pub(super) fn abort_validation(
         &mut self,
         ctx: &mut AgentContext,
         slot: SlotId,
@@ -391,10 +393,12 @@ impl MemberRole {
         let released: Vec<Validation> =
             stack.iter().filter_map(|slot| participants.validations.remove(slot)).collect();
         for it in &released {
-            let calls =
-                participants.open_validate_call(it).into_iter().chain(it.prepared.iter().copied());
+            let calls = participants
+                .open_validate_call(it)
+                .into_iter()
+                .chain(it.prepare_calls.iter().copied());
             let abort =
-                |(participant, of)| HookCall { participant, call: Hook::Abort { call_id: of } };
+                |(participant, call_id)| HookCall { participant, call: Hook::Abort { call_id } };
             ctx.effects.hooks.extend(calls.map(abort));
         }
         released
@@ -403,7 +407,7 @@ impl MemberRole {
     /// Releases a validation although the leader has not ended it, and tells the leader to repeat
     /// its request.
     pub(super) fn withdraw(&mut self, ctx: &mut AgentContext, slot: SlotId) {
-        for it in self.release_validation(ctx, slot).iter().rev() {
+        for it in self.abort_validation(ctx, slot).iter().rev() {
             send_verdict(ctx, it.leader, it.request.id(), Verdict::Stale);
         }
     }
@@ -433,7 +437,7 @@ impl MemberRole {
     /// Releases everything that the participants have prepared.
     pub(in crate::agent) fn abort_prepared(&mut self, ctx: &mut AgentContext) {
         while let Some(&slot) = self.participants.validations.keys().next() {
-            self.release_validation(ctx, slot);
+            self.abort_validation(ctx, slot);
         }
     }
 
@@ -445,7 +449,7 @@ impl MemberRole {
         txid: Option<TxId>,
         mut change: ProposedChange,
     ) {
-        if let Some(delivered) = &mut self.participants.delivered {
+        if let Some(delivered) = &mut self.participants.delivered_config {
             change.before = delivered.replace(&change.after);
         }
         let participants = &self.participants;
@@ -475,7 +479,7 @@ impl MemberRole {
         mut change: ProposedChange,
     ) {
         self.withdraw_all(ctx, |_| true);
-        let Some(delivered) = &mut self.participants.delivered else { return };
+        let Some(delivered) = &mut self.participants.delivered_config else { return };
         change.before = std::mem::replace(&mut delivered.tree, change.after.clone());
         let affected = self.participants.affected_by(&change);
         self.deliver_commit(ctx, affected, change);
@@ -483,7 +487,7 @@ impl MemberRole {
 
     fn deliver_commit(&self, ctx: &mut AgentContext, affected: Vec<u32>, change: ProposedChange) {
         let participants = &self.participants;
-        if participants.delivered.is_none() {
+        if participants.delivered_config.is_none() {
             return;
         }
         let revision: Revision = ctx.state.revision;
@@ -515,16 +519,13 @@ impl MemberRole {
         if let Some(above) = above.filter(|_| decided.stage != ValidationStage::Accepted) {
             self.withdraw(ctx, above);
         }
-        for (participant, of) in decided.prepared {
-            let is_open = decided.open_call.is_some_and(|call| call.id == of);
-            let call =
-                if is_open { Hook::Abort { call_id: of } } else { Hook::Decided { call_id: of } };
+        for (participant, call_id) in decided.prepare_calls {
+            let is_open = decided.open_call.is_some_and(|call| call.id == call_id);
+            let call = if is_open { Hook::Abort { call_id } } else { Hook::Decided { call_id } };
             if participant >= ParticipantId::FIRST_CONNECTION {
                 ctx.effects.hooks.push(HookCall { participant, call });
             } else if let Some(linked) = self.participants.with_pipeline(participant) {
-                ctx.effects
-                    .hooks
-                    .push(HookCall { participant, call: Hook::Decided { call_id: of } });
+                ctx.effects.hooks.push(HookCall { participant, call: Hook::Decided { call_id } });
                 affected.extend(Some(linked.number()).filter(|it| !affected.contains(it)));
             }
         }

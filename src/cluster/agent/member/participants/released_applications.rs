@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 /// The recent failures of the participants of this member.
 #[derive(Default)]
-pub(in crate::agent::member) struct Failures {
+pub(in crate::agent::member) struct ParticipantFailures {
     /// The linked participants whose last call has timed out, by their numbers.
     pub(in crate::agent::member) timed_out_linked: BTreeSet<u32>,
     /// The changes at which a released participant has crashed or hung, with its name, oldest first.
@@ -25,7 +25,7 @@ pub(in crate::agent::member) struct Failures {
 
 impl MemberRole {
     /// Returns whether a validation skips a released participant, which would only fail again.
-    pub(in crate::agent::member) fn should_skip_released(
+    pub(in crate::agent::member) fn skip_if_released(
         &mut self,
         ctx: &AgentContext,
         slot: SlotId,
@@ -77,7 +77,7 @@ impl MemberRole {
     }
 
     /// Ends the releases that are not in the log, if their applications work again.
-    pub(in crate::agent) fn end_unlogged_releases(&self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn reinstate_recovered(&self, ctx: &mut AgentContext) {
         let unlogged = ctx.parameters.validators.released_validators.iter();
         let is_over = |name: &&String| {
             self.has_recovered(ctx, name)
@@ -118,7 +118,7 @@ impl MemberRole {
     }
 
     /// Returns when the next release ends because its application has worked for long enough.
-    pub(in crate::agent) fn release_due(
+    pub(in crate::agent) fn probation_end_due(
         &self,
         ctx: &AgentContext,
         now: Timestamp,

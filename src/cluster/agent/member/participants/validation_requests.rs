@@ -21,23 +21,23 @@ impl MemberRole {
     pub(in crate::agent) fn on_validation_request(
         &mut self,
         ctx: &mut AgentContext,
-        arrived: ReceivedValidation,
+        received: ReceivedValidation,
     ) {
-        if self.is_early(ctx, &arrived) {
+        if self.is_early(ctx, &received) {
             if ctx.node.lacks_space() {
                 // The base cannot arrive. The leader would go on after its timeout anyway (PROTOCOL M5).
-                let policy = arrived.scope.policy;
-                let verdict = default_verdict(policy, arrived.prepare.kind, "its disk is full");
-                return send_verdict(ctx, arrived.leader, arrived.id(), verdict);
+                let policy = received.scope.policy;
+                let verdict = default_verdict(policy, received.prepare.kind, "its disk is full");
+                return send_verdict(ctx, received.leader, received.id(), verdict);
             }
             let early = &mut self.participants.early_requests;
             if early.len() >= TX_QUEUE_MAX {
                 early.pop_front();
             }
-            return early.push_back(arrived);
+            return early.push_back(received);
         }
-        let (leader, id) = (arrived.leader, arrived.id());
-        match self.resolve_request(ctx, arrived) {
+        let (leader, id) = (received.leader, received.id());
+        match self.resolve_request(ctx, received) {
             Ok(request) => self.begin_validation(ctx, leader, request),
             Err(verdict) => send_verdict(ctx, leader, id, verdict),
         }
@@ -46,19 +46,19 @@ impl MemberRole {
     /// Retries the requests that wait for their base revision, and admits the validators that wait
     /// for their registration. Call it after an entry or a snapshot is applied.
     pub(in crate::agent) fn retry_early_requests(&mut self, ctx: &mut AgentContext) {
-        for arrived in std::mem::take(&mut self.participants.early_requests) {
-            self.on_validation_request(ctx, arrived);
+        for received in std::mem::take(&mut self.participants.early_requests) {
+            self.on_validation_request(ctx, received);
         }
         self.advance_validations(ctx);
     }
 
     /// Returns whether the base revision of the change has yet to be applied here.
-    fn is_early(&self, ctx: &AgentContext, arrived: &ReceivedValidation) -> bool {
+    fn is_early(&self, ctx: &AgentContext, received: &ReceivedValidation) -> bool {
         let early = &self.participants.early_requests;
         let is_queued = |parent| early.iter().rev().any(|it| it.slot() == parent);
-        arrived.prepare.term >= ctx.node.term()
-            && ctx.state.revision < arrived.prepare.base
-            && arrived.parent_slot().is_none_or(is_queued)
+        received.prepare.term >= ctx.node.term()
+            && ctx.state.revision < received.prepare.base
+            && received.parent_slot().is_none_or(is_queued)
     }
 
     /// Returns the request with the data before and after the change, or the verdict if the
@@ -66,11 +66,11 @@ impl MemberRole {
     fn resolve_request(
         &self,
         ctx: &AgentContext,
-        arrived: ReceivedValidation,
+        received: ReceivedValidation,
     ) -> Result<ValidationRequest, Verdict> {
-        let running = self.base_of(ctx, &arrived).ok_or(Verdict::Stale)?;
-        let is_stacked = arrived.parent_slot().is_some();
-        let ReceivedValidation { prepare, scope, deadline: due, result, member, .. } = arrived;
+        let running = self.base_of(ctx, &received).ok_or(Verdict::Stale)?;
+        let is_stacked = received.parent_slot().is_some();
+        let ReceivedValidation { prepare, scope, deadline: due, result, member, .. } = received;
         let Prepare { term, slot, base, base_digest, diff, user, session, kind, .. } = *prepare;
         if running.digest(&ctx.schema) != base_digest {
             return Err(if is_stacked {
@@ -87,7 +87,7 @@ impl MemberRole {
         };
         let is_current =
             base == ctx.state.revision && !is_stacked && !self.local_data.is_provisional();
-        let before = match &self.participants.delivered {
+        let before = match &self.participants.delivered_config {
             Some(delivered) if is_current => delivered.tree.clone(),
             Some(_) | None => running.view(ctx.own_name()),
         };
@@ -111,15 +111,15 @@ impl MemberRole {
     fn base_of<'a>(
         &'a self,
         ctx: &'a AgentContext,
-        arrived: &ReceivedValidation,
+        received: &ReceivedValidation,
     ) -> Option<&'a Running> {
         let participants = &self.participants;
-        let Prepare { term, base, .. } = *arrived.prepare;
+        let Prepare { term, base, .. } = *received.prepare;
         if term < ctx.node.term() {
             return None;
         }
         if let Some(parent) =
-            arrived.parent_slot().and_then(|parent| participants.validations.get(&parent))
+            received.parent_slot().and_then(|parent| participants.validations.get(&parent))
         {
             return Some(&parent.request.result);
         }
@@ -127,7 +127,7 @@ impl MemberRole {
         if base == ctx.state.revision {
             return Some(running);
         }
-        let validators = &arrived.scope.validators;
+        let validators = &received.scope.validators;
         let is_same = |kept: &&Running| {
             participants.is_same_for(validators, &kept.view(ctx.own_name()), &ctx.own_view())
         };
@@ -175,7 +175,7 @@ impl MemberRole {
             required_validators: RequiredValidators::default(),
             queued_calls: VecDeque::new(),
             open_call: None,
-            prepared: Vec::new(),
+            prepare_calls: Vec::new(),
             lease_end: ctx.now.monotonic.plus_ms(PREPARE_LEASE_MS),
         };
         self.participants.validations.insert(slot, validation);

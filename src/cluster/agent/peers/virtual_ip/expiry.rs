@@ -12,22 +12,22 @@ use quorate_model::base::time::Timestamp;
 use std::collections::BTreeMap;
 
 /// Milliseconds from a proof of leadership until the kernel has removed the addresses that it permits.
-pub(super) const UNGATED_MS: u64 = with_clock_drift(ADDRESS_PERMIT_MS + ADDRESS_GONE_MS);
+pub(super) const UNGATED_EXPIRY_MS: u64 = with_clock_drift(ADDRESS_PERMIT_MS + ADDRESS_GONE_MS);
 
 /// Milliseconds from a proof of leadership until the gate has muted these addresses.
-const GATED_MS: u64 = with_clock_drift(ADDRESS_PERMIT_MS + GATE_CLOSED_MS);
+const GATED_EXPIRY_MS: u64 = with_clock_drift(ADDRESS_PERMIT_MS + GATE_CLOSED_MS);
 
 /// The expiry of the addresses that this member has enabled, by a permit or by confirming a leader.
 #[derive(Debug, Default)]
 pub(super) struct AddressExpiry {
     /// The last term with such addresses, and their expiry.
-    latest: Option<(Term, Timestamp)>,
+    latest_expiry: Option<(Term, Timestamp)>,
     /// The expiry for all terms before that one.
-    earlier: Timestamp,
+    earlier_expiry: Timestamp,
     /// The last start or change of the members. The two expiries may not cover addresses from before it.
     unknown_before: Option<Timestamp>,
     /// The last time at which this member has promised a gate.
-    promised_at: Option<Timestamp>,
+    gate_promised_at: Option<Timestamp>,
     /// The expiry of its own addresses without a gate.
     ungated_until: Timestamp,
     /// The expiry that each voter has reported for the terms before the given one.
@@ -37,7 +37,7 @@ pub(super) struct AddressExpiry {
 impl AddressExpiry {
     /// Returns whether the voters behind this proof may count on a gate.
     pub(super) fn needs_gate(&self, proven: Timestamp) -> bool {
-        self.promised_at >= Some(proven)
+        self.gate_promised_at >= Some(proven)
     }
 
     /// Records a permit of this member that ends at `end`.
@@ -51,20 +51,24 @@ impl AddressExpiry {
     }
 
     fn extend(&mut self, term: Term, until: Timestamp) {
-        debug_assert!(self.latest.is_none_or(|(latest, _)| latest <= term), "terms only rise");
+        debug_assert!(
+            self.latest_expiry.is_none_or(|(latest, _)| latest <= term),
+            "terms only rise"
+        );
 
-        if let Some((_, expiry)) = self.latest.filter(|(latest, _)| *latest < term) {
-            self.earlier = self.earlier.max(expiry);
+        if let Some((_, expiry)) = self.latest_expiry.filter(|(latest, _)| *latest < term) {
+            self.earlier_expiry = self.earlier_expiry.max(expiry);
         }
 
-        self.latest = self.latest.max(Some((term, until)));
+        self.latest_expiry = self.latest_expiry.max(Some((term, until)));
     }
 
     /// Returns the expiry for the terms before `term`.
     fn expiry_before(&self, term: Term) -> Timestamp {
-        let latest = self.latest.filter(|(latest, _)| *latest < term).map(|(_, expiry)| expiry);
-        let worst_case = self.unknown_before.map(|at| at.plus_ms(UNGATED_MS));
-        self.earlier.max(latest.max(worst_case).unwrap_or_default())
+        let latest =
+            self.latest_expiry.filter(|(latest, _)| *latest < term).map(|(_, expiry)| expiry);
+        let worst_case = self.unknown_before.map(|at| at.plus_ms(UNGATED_EXPIRY_MS));
+        self.earlier_expiry.max(latest.max(worst_case).unwrap_or_default())
     }
 
     fn answer_of(&self, voter: Incarnation, term: Term) -> Option<Timestamp> {
@@ -97,7 +101,7 @@ impl Peers {
         }
 
         let address = &mut self.virtual_ip;
-        address.expiry.promised_at = Some(ok.at);
+        address.expiry.gate_promised_at = Some(ok.at);
         let is_cleared = address.cleared_term == Some(ok.term);
         PeerMessage::GatedKeepaliveOk { ok, is_cleared }
     }
@@ -105,7 +109,7 @@ impl Peers {
     /// Records an answer to a keepalive that promises no gate.
     pub(in crate::agent) fn record_ungated_lease(&mut self, core: &Core, ok: &KeepaliveOk) {
         if ok.term == core.node.term() {
-            self.virtual_ip.expiry.extend(ok.term, core.now.monotonic.plus_ms(UNGATED_MS));
+            self.virtual_ip.expiry.extend(ok.term, core.now.monotonic.plus_ms(UNGATED_EXPIRY_MS));
         }
     }
 
@@ -121,7 +125,7 @@ impl Peers {
         }
 
         let expiry = &mut self.virtual_ip.expiry;
-        expiry.extend(ok.term, core.now.monotonic.plus_ms(GATED_MS));
+        expiry.extend(ok.term, core.now.monotonic.plus_ms(GATED_EXPIRY_MS));
 
         // No address is left but those behind the gate of this leader.
         if is_cleared && expiry.unknown_before < Some(ok.sent) {
@@ -219,6 +223,6 @@ mod tests {
         let expiry =
             AddressExpiry { unknown_before: Some(Timestamp(5)), ..AddressExpiry::default() };
 
-        assert_eq!(expiry.expiry_before(Term(1)), Timestamp(5 + UNGATED_MS));
+        assert_eq!(expiry.expiry_before(Term(1)), Timestamp(5 + UNGATED_EXPIRY_MS));
     }
 }

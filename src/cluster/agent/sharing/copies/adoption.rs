@@ -24,7 +24,7 @@ impl CopyStore {
         ctx.check_data()?;
         let writer = ctx.state.member_named(member);
         let writer = writer.ok_or_else(|| errors::no_member(member, ctx.state))?.incarnation;
-        if writer == ctx.own || ctx.connected.contains(&writer) {
+        if writer == ctx.own_id || ctx.connected.contains(&writer) {
             let message = format!("{member} runs, so its state cannot be adopted");
             return Err(RequestError::new(ErrorType::Application, ErrorTag::InUse, message));
         }

@@ -58,7 +58,7 @@ fn the_leader_keeps_a_limited_number_of_changes_that_their_origin_has_not_logged
     cluster.settle();
     let agent = &cluster.nodes[&leader].agent;
     assert!(usize::try_from(agent.ctx.state.revision.0).unwrap() > UNLOGGED_CHANGES_MAX);
-    assert_eq!(agent.ctx.peers.unaudited[&Incarnation(origin)].len(), UNLOGGED_CHANGES_MAX);
+    assert_eq!(agent.ctx.peers.unaudited_changes[&Incarnation(origin)].len(), UNLOGGED_CHANGES_MAX);
 }
 
 #[test]

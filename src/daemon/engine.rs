@@ -240,7 +240,7 @@ pub(crate) fn start(parts: EngineParts) -> std::io::Result<RunningEngine> {
         next_reply: 1,
         views,
         lease: handle.lease(),
-        flush_times: handle.flushes(),
+        flush_times: handle.flush_times(),
         changes: handle.changes(),
         pulse: handle.step_timer(),
         ends,
@@ -418,7 +418,7 @@ impl Engine {
         let clients_wait = self.usage.clients_wait;
         let due = [self.agent.wake_at(began), clients_wait, self.flushes.slow_deadline()];
         let wake_at = due.into_iter().flatten().min();
-        let PeerEvents { prompt, bulk } = &mut inbox.peer_events;
+        let PeerEvents { urgent: prompt, bulk } = &mut inbox.peer_events;
         sleeper.wait(wake_at, async {
             tokio::select! {
                 biased;
@@ -502,5 +502,5 @@ fn u64_of(length: usize) -> u64 {
 }
 
 fn now(peers: &PeerHandle) -> Now {
-    Now { monotonic: clock::now(), wall: peers.clocks().agreed_time() }
+    Now { monotonic: clock::now(), wall: peers.clocks().corrected_time() }
 }

@@ -5,7 +5,7 @@ use super::greeting::{
     ConnectionPurpose, Greeting, OpeningFrame, PeerMismatch, TAKEN_OVER, sanitize_line,
 };
 use super::link::{LinkIdentity, LinkStage};
-use super::membership::confirmation::{is_removal_proved, query_removal};
+use super::membership::confirmation::{query_removal, verify_removal};
 use super::security::authority::MemberName;
 use super::security::tls::certificate_key;
 use super::server::PeerContext;
@@ -96,12 +96,12 @@ impl DialError {
         if is_tls_error { Self::Tls(error) } else { Self::Unreachable(error) }
     }
 
-    /// Returns whether the error needs no warning. `is_away` is true if the member has closed the
+    /// Returns whether the error needs no warning. `closed_cleanly` is true if the member has closed the
     /// last connection properly.
-    fn is_expected(&self, is_away: bool) -> bool {
+    fn is_expected(&self, closed_cleanly: bool) -> bool {
         match self {
             Self::Removed(_) | Self::TakenOver(_) => true,
-            Self::Unreachable(error) => is_away && error.kind() != io::ErrorKind::TimedOut,
+            Self::Unreachable(error) => closed_cleanly && error.kind() != io::ErrorKind::TimedOut,
             Self::TimedOut(_)
             | Self::Tls(_)
             | Self::OtherKey
@@ -165,7 +165,7 @@ impl RetryDelay {
 /// has another address now or was removed. `stop` does not interrupt an attempt to connect, because
 /// half a link would block the next one until it times out. Only `shutdown` does.
 pub(super) async fn keep_connected(
-    shared: Arc<PeerContext>,
+    ctx: Arc<PeerContext>,
     peer: PeerAddress,
     mut stop: Shutdown,
     mut shutdown: Shutdown,
@@ -173,7 +173,7 @@ pub(super) async fn keep_connected(
     tokio::select! {
         biased;
         () = shutdown.requested() => {}
-        () = reconnect_loop(&shared, &peer, &mut stop) => {}
+        () = reconnect_loop(&ctx, &peer, &mut stop) => {}
     }
 }
 
@@ -185,35 +185,35 @@ async fn unless_stopped<T>(stop: &mut Shutdown, future: impl Future<Output = T>)
     }
 }
 
-async fn reconnect_loop(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut Shutdown) {
+async fn reconnect_loop(ctx: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut Shutdown) {
     let mut backoff = RetryDelay::START;
-    let mut contacts = shared.contacts.iter().cycle();
+    let mut fallbacks = ctx.fallbacks.iter().cycle();
     let mut was_connected = false;
     // True if the member has closed the connection properly, so it may not be running now.
-    let mut is_away = false;
+    let mut closed_cleanly = false;
     loop {
-        if let Some(link) = shared.links.current(peer.incarnation) {
+        if let Some(link) = ctx.links.current(peer.incarnation) {
             let ended = async {
                 if link.wait_for_stage(LinkStage::Announced).await == LinkStage::Announced {
                     backoff = RetryDelay::START;
-                    shared.clear_error(peer.incarnation);
+                    ctx.clear_error(peer.incarnation);
                 }
                 link.wait_for_stage(LinkStage::Finished).await
             };
             if unless_stopped(stop, ended).await.is_none() {
                 return;
             }
-            (was_connected, is_away) = (true, link.was_closed_by_peer());
+            (was_connected, closed_cleanly) = (true, link.was_closed_by_peer());
         }
-        if shared.own.name.incarnation < peer.incarnation && std::mem::take(&mut was_connected) {
+        if ctx.local.name.incarnation < peer.incarnation && std::mem::take(&mut was_connected) {
             // Both members have noticed that the connection was lost. Let the younger one connect
             // first.
             sleep(Duration::from_millis(PEER_YIELD_MS)).await;
-            if shared.links.current(peer.incarnation).is_some() {
+            if ctx.links.current(peer.incarnation).is_some() {
                 continue;
             }
         }
-        let attempt = Box::pin(connect_with_fallback(shared, peer, &mut contacts)).await;
+        let attempt = Box::pin(connect_with_fallback(ctx, peer, &mut fallbacks)).await;
         if stop.is_requested() {
             // The member was removed or has another address, so an error is irrelevant.
             return;
@@ -226,7 +226,7 @@ async fn reconnect_loop(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mu
                     "cannot connect to member {member} ({name}) at {}: {error}",
                     peer.address
                 );
-                let is_expected = error.is_expected(is_away);
+                let is_expected = error.is_expected(closed_cleanly);
                 if let DialError::Refused(_)
                 | DialError::OtherModels(..)
                 | DialError::Mismatch(_)
@@ -234,16 +234,16 @@ async fn reconnect_loop(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mu
                 | DialError::TakenOver(_)
                 | DialError::OtherKey = error
                 {
-                    shared.report_refusal(member, error.to_string());
+                    ctx.report_refusal(member, error.to_string());
                 }
-                shared.log_error(member, text, is_expected);
+                ctx.log_error(member, text, is_expected);
                 if error.is_persistent() {
                     backoff.set_to_max();
                 }
-                handle_refusal(shared, peer, error).await;
+                handle_refusal(ctx, peer, error).await;
             }
         }
-        if shared.links.current(peer.incarnation).is_none()
+        if ctx.links.current(peer.incarnation).is_none()
             && unless_stopped(stop, sleep(backoff.next())).await.is_none()
         {
             return;
@@ -252,25 +252,25 @@ async fn reconnect_loop(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mu
 }
 
 /// Reacts to a member's refusal: reports a takeover or a removal, or fetches its models.
-async fn handle_refusal(shared: &Arc<PeerContext>, peer: &PeerAddress, error: DialError) {
+async fn handle_refusal(ctx: &Arc<PeerContext>, peer: &PeerAddress, error: DialError) {
     let member = peer.incarnation;
     // A node that was removed must not be able to stop the members.
     if let DialError::TakenOver(takeover) = &error
-        && (shared.links.is_confirmed(member, peer.key).await
-            || shared.links.is_undisputed(member, peer.key)
-                && foreign_cluster::has_other_lineage(shared, &peer.address).await)
+        && (ctx.links.is_confirmed(member, peer.key).await
+            || ctx.links.is_undisputed(member, peer.key)
+                && foreign_cluster::has_other_lineage(ctx, &peer.address).await)
     {
         let TakeoverInfo { fork, side } = **takeover;
-        shared.events.send(PeerEvent::TakenOver { by: member, fork, side }).await;
+        ctx.events.send(PeerEvent::TakenOver { by: member, fork, side }).await;
     }
-    if proves_removal(shared, peer, &error).await {
+    if proves_removal(ctx, peer, &error).await {
         let (from, message) = (member, PeerMessage::Removed);
-        shared.events.send(PeerEvent::Message { from, message, memory_permit: None }).await;
+        ctx.events.send(PeerEvent::Message { from, message, memory_permit: None }).await;
     }
     if let DialError::OtherModels(served, _, mut stream) = error
-        && let Err(error) = model_sync::fetch_if_preferred(shared, &mut stream, served).await
+        && let Err(error) = model_sync::fetch_if_preferred(ctx, &mut stream, served).await
     {
-        shared.log_error(
+        ctx.log_error(
             member,
             format!("cannot get the YANG modules of {}: {error}", peer.name),
             false,
@@ -279,63 +279,63 @@ async fn handle_refusal(shared: &Arc<PeerContext>, peer: &PeerAddress, error: Di
 }
 
 /// Returns whether a dial error proves that this node was removed.
-async fn proves_removal(shared: &PeerContext, peer: &PeerAddress, error: &DialError) -> bool {
+async fn proves_removal(ctx: &PeerContext, peer: &PeerAddress, error: &DialError) -> bool {
     if let DialError::Removed(_) = error {
         // With seeds, a removed node only waits for its admission, and serves nobody meanwhile.
-        if shared.links.record_removal_report(peer.incarnation)
-            && query_removal(shared, &peer.address).await != Some(false)
+        if ctx.links.record_removal_report(peer.incarnation)
+            && query_removal(ctx, &peer.address).await != Some(false)
         {
             return true;
         }
-        shared.report_refusal(peer.incarnation, error.to_string());
+        ctx.report_refusal(peer.incarnation, error.to_string());
     }
 
     // After `Tls`, the successor of the member may be at its address.
     matches!(error, DialError::Removed(_) | DialError::Tls(_))
-        && is_removal_proved(shared, &peer.address).await
+        && verify_removal(ctx, &peer.address).await
 }
 
-/// Connects to a member at its known address or, if it is not there, at the next one of `contacts`.
+/// Connects to a member at its known address or, if it is not there, at the next one of `fallbacks`.
 async fn connect_with_fallback(
-    shared: &Arc<PeerContext>,
+    ctx: &Arc<PeerContext>,
     peer: &PeerAddress,
-    contacts: &mut impl Iterator<Item = &String>,
+    fallbacks: &mut impl Iterator<Item = &String>,
 ) -> Result<(), DialError> {
-    let known = connect(shared, peer).await;
-    if !known.as_ref().is_err_and(DialError::may_have_moved) {
-        return known;
+    let first_attempt = connect(ctx, peer).await;
+    if !first_attempt.as_ref().is_err_and(DialError::may_have_moved) {
+        return first_attempt;
     }
-    let Some(address) = contacts.next() else { return known };
+    let Some(address) = fallbacks.next() else { return first_attempt };
     // The lookup continues in the background, and a later attempt uses its result.
     if timeout(2 * NAME_HEAD_START, DIALER.lookup.addresses(address)).await.is_err() {
-        return known;
+        return first_attempt;
     }
 
     let fallback = PeerAddress { address: address.clone(), ..peer.clone() };
-    match connect(shared, &fallback).await {
+    match connect(ctx, &fallback).await {
         // The address belongs to another member, or to nobody yet.
-        Err(error) if error.may_have_moved() => known,
+        Err(error) if error.may_have_moved() => first_attempt,
         found => found,
     }
 }
 
 /// Opens the prompt connection and the bulk connection.
-async fn connect(shared: &Arc<PeerContext>, peer: &PeerAddress) -> Result<(), DialError> {
+async fn connect(ctx: &Arc<PeerContext>, peer: &PeerAddress) -> Result<(), DialError> {
     let link_id = random::number().map_err(DialError::Random)?;
     let purpose = |lane| ConnectionPurpose::Lane { lane, link_id };
-    let (stream, greeting) = open_and_greet(shared, peer, purpose(Lane::Urgent)).await?;
+    let (stream, greeting) = open_and_greet(ctx, peer, purpose(Lane::Urgent)).await?;
     let boot = greeting.boot;
-    let dialer = shared.own.name.incarnation;
+    let dialer = ctx.local.name.incarnation;
     let identity = LinkIdentity { peer: peer.incarnation, key: peer.key, boot, dialer, link_id };
-    let begun = shared.begin_link(identity, greeting).await;
+    let begun = ctx.begin_link(identity, greeting).await;
     // If another process is already connected as the same member, that connection is kept.
     let link = begun.map_err(|_declined| DialError::Connected)?;
-    shared.spawn_lane(&link, Lane::Urgent, stream);
-    let bulk = open_and_greet(shared, peer, purpose(Lane::Bulk)).await;
+    ctx.spawn_lane(&link, Lane::Urgent, stream);
+    let bulk = open_and_greet(ctx, peer, purpose(Lane::Bulk)).await;
     match bulk {
         Ok((stream, _)) => {
-            if let Some(link) = shared.links.complete_link(peer.incarnation, link_id) {
-                shared.spawn_lane(&link, Lane::Bulk, stream);
+            if let Some(link) = ctx.links.complete_link(peer.incarnation, link_id) {
+                ctx.spawn_lane(&link, Lane::Bulk, stream);
             }
             Ok(())
         }
@@ -349,45 +349,45 @@ async fn connect(shared: &Arc<PeerContext>, peer: &PeerAddress) -> Result<(), Di
 /// Opens a connection to a member and exchanges greetings. Returns the connection, and the greeting
 /// of the member. Each step has its time limit.
 pub(super) async fn open_and_greet(
-    shared: &PeerContext,
+    ctx: &PeerContext,
     peer: &PeerAddress,
     purpose: ConnectionPurpose,
 ) -> Result<(TlsStream<TcpStream>, Greeting), DialError> {
-    let stream = Box::pin(dial_member(shared, peer)).await?;
-    timeout(HANDSHAKE_TIMEOUT, exchange_greetings(shared, peer, purpose, stream))
+    let stream = Box::pin(dial_member(ctx, peer)).await?;
+    timeout(HANDSHAKE_TIMEOUT, exchange_greetings(ctx, peer, purpose, stream))
         .await
         .map_err(|_elapsed| DialError::TimedOut("the greeting"))?
 }
 
 async fn exchange_greetings(
-    shared: &PeerContext,
+    ctx: &PeerContext,
     peer: &PeerAddress,
     purpose: ConnectionPurpose,
     mut stream: TlsStream<TcpStream>,
 ) -> Result<(TlsStream<TcpStream>, Greeting), DialError> {
     // After lost packets, this can take seconds. It must not replace a link that works by now.
     let is_first = matches!(purpose, ConnectionPurpose::Lane { lane: Lane::Urgent, .. });
-    if is_first && shared.links.current(peer.incarnation).is_some_and(|link| link.is_announced()) {
+    if is_first && ctx.links.current(peer.incarnation).is_some_and(|link| link.is_announced()) {
         return Err(DialError::Connected);
     }
 
-    let greeting = OpeningFrame::Greeting(shared.greeting(peer.incarnation, purpose));
+    let greeting = OpeningFrame::Greeting(ctx.greeting(peer.incarnation, purpose));
     write_opening(&mut stream, &greeting).await?;
     match read_opening(&mut stream).await? {
         Some(OpeningFrame::Greeting(greeting)) => {
-            shared.own.check(&greeting, shared.roster.list().level)?;
+            ctx.local.check(&greeting, ctx.roster.list().level)?;
             if greeting.from != peer.incarnation {
                 return Err(DialError::NoGreeting);
             }
             if let Ok(address) = stream.get_ref().0.peer_addr() {
-                shared.admission.reserve_for_member(address.ip());
-                shared.addresses.learn(peer.incarnation, &greeting.members, address);
+                ctx.admission.reserve_for_member(address.ip());
+                ctx.addresses.learn(peer.incarnation, &greeting.members, address);
             }
-            shared.roster.update_from_greeting(peer.incarnation, greeting.members.clone());
+            ctx.roster.update_from_greeting(peer.incarnation, greeting.members.clone());
             Ok((stream, greeting))
         }
         Some(OpeningFrame::Refused(why)) if why == TAKEN_OVER => {
-            let takeover = foreign_cluster::query_survivor(shared, &mut stream).await?;
+            let takeover = foreign_cluster::query_survivor(ctx, &mut stream).await?;
             Err(DialError::TakenOver(Box::new(takeover)))
         }
         Some(OpeningFrame::Refused(why)) => Err(DialError::Refused(sanitize_line(&why))),
@@ -405,16 +405,16 @@ async fn exchange_greetings(
 /// Connects to a member at its advertised address, or where it was last seen (PROTOCOL M9). Both
 /// attempts run at once, because an outdated address may never answer. An error is that of the first.
 async fn dial_member(
-    shared: &PeerContext,
+    ctx: &PeerContext,
     peer: &PeerAddress,
 ) -> Result<TlsStream<TcpStream>, DialError> {
-    let lineage = shared.own.name.lineage;
-    let mut advertised = pin!(authenticate(shared, lineage, peer, &peer.address));
-    let Some(address) = shared.addresses.get(&peer.address) else { return advertised.await };
+    let lineage = ctx.local.name.lineage;
+    let mut advertised = pin!(authenticate(ctx, lineage, peer, &peer.address));
+    let Some(address) = ctx.addresses.get(&peer.address) else { return advertised.await };
     let address = &address.to_string();
-    let try_seen = |pause| async move {
+    let try_cached = |pause| async move {
         sleep(pause).await;
-        let attempt = Box::pin(authenticate(shared, lineage, peer, address));
+        let attempt = Box::pin(authenticate(ctx, lineage, peer, address));
         timeout(HANDSHAKE_TIMEOUT / 2, attempt).await.ok()?.ok()
     };
 
@@ -422,13 +422,13 @@ async fn dial_member(
     let mut backoff = RetryDelay::START;
     let mut pause = NAME_HEAD_START;
     loop {
-        let mut seen = pin!(try_seen(pause));
+        let mut cached_attempt = pin!(try_cached(pause));
         tokio::select! {
             outcome = &mut advertised => return match outcome {
-                Err(error) if pause == NAME_HEAD_START => seen.await.ok_or(error),
+                Err(error) if pause == NAME_HEAD_START => cached_attempt.await.ok_or(error),
                 outcome => outcome,
             },
-            outcome = &mut seen => if let Some(stream) = outcome {
+            outcome = &mut cached_attempt => if let Some(stream) = outcome {
                 return Ok(stream);
             },
         }
@@ -438,13 +438,13 @@ async fn dial_member(
 
 /// Returns a connection to an address, if the node there proves that it is this member.
 pub(super) async fn authenticate(
-    shared: &PeerContext,
+    ctx: &PeerContext,
     lineage: Lineage,
     peer: &PeerAddress,
     address: &str,
 ) -> Result<TlsStream<TcpStream>, DialError> {
     let handshake = |stream| async move {
-        timeout(HANDSHAKE_TIMEOUT, tls_handshake(shared, lineage, peer, stream))
+        timeout(HANDSHAKE_TIMEOUT, tls_handshake(ctx, lineage, peer, stream))
             .await
             .map_err(|_elapsed| DialError::TimedOut("the TLS handshake"))?
     };
@@ -452,16 +452,16 @@ pub(super) async fn authenticate(
 }
 
 async fn tls_handshake(
-    shared: &PeerContext,
+    ctx: &PeerContext,
     lineage: Lineage,
     peer: &PeerAddress,
     stream: TcpStream,
 ) -> Result<TlsStream<TcpStream>, DialError> {
     set_socket_options(&stream);
     let name =
-        MemberName { lineage, ..shared.own.name.with_incarnation(peer.incarnation) }.server_name();
+        MemberName { lineage, ..ctx.local.name.with_incarnation(peer.incarnation) }.server_name();
     let name = name.ok_or(DialError::NoGreeting)?;
-    let connector = TlsConnector::from(Arc::clone(&shared.tls.client));
+    let connector = TlsConnector::from(Arc::clone(&ctx.tls.client));
     let stream = connector.connect(name, stream).await.map_err(DialError::from_handshake)?;
     let stream = TlsStream::from(stream);
     // Check the key before anything that the other side sends is trusted.

@@ -52,14 +52,14 @@ pub(super) enum FrameHeader {
 /// The bit of the length that marks an attachment.
 const ATTACHMENT: u32 = 1 << 31;
 
-/// Reads the next frame, of at most `limit` bytes. Each chunk of it must arrive within `silence`.
+/// Reads the next frame, of at most `limit` bytes. Each chunk of it must arrive within `read_timeout`.
 pub(super) async fn read<R: AsyncRead + Unpin>(
     reader: &mut R,
     limit: usize,
-    silence: Duration,
+    read_timeout: Duration,
 ) -> Result<Vec<u8>, FrameError> {
-    match read_header(reader, silence).await? {
-        FrameHeader::Message(length) => read_body(reader, length, limit, silence).await,
+    match read_header(reader, read_timeout).await? {
+        FrameHeader::Message(length) => read_body(reader, length, limit, read_timeout).await,
         FrameHeader::Attachment(bytes) => Err(FrameError::TooLong { bytes, limit: 0 }),
     }
 }
@@ -67,10 +67,10 @@ pub(super) async fn read<R: AsyncRead + Unpin>(
 /// Reads the header of the next frame. The body follows.
 pub(super) async fn read_header<R: AsyncRead + Unpin>(
     reader: &mut R,
-    silence: Duration,
+    read_timeout: Duration,
 ) -> Result<FrameHeader, FrameError> {
     let mut header = Vec::with_capacity(HEADER_BYTES);
-    fill(reader, &mut header, HEADER_BYTES, silence).await?;
+    fill(reader, &mut header, HEADER_BYTES, read_timeout).await?;
     let header = header.first_chunk::<HEADER_BYTES>().copied().unwrap_or_default();
     let length_field = u32::from_be_bytes(header);
     let length = usize::try_from(length_field & !ATTACHMENT).unwrap_or(usize::MAX);
@@ -83,7 +83,7 @@ pub(super) async fn read_body<R: AsyncRead + Unpin>(
     reader: &mut R,
     length: usize,
     limit: usize,
-    silence: Duration,
+    read_timeout: Duration,
 ) -> Result<Vec<u8>, FrameError> {
     if length > limit {
         return Err(FrameError::TooLong { bytes: length, limit });
@@ -91,7 +91,7 @@ pub(super) async fn read_body<R: AsyncRead + Unpin>(
     // The system provides the memory only as the bytes arrive. A growing buffer would be copied,
     // and while this thread copies a hundred megabytes, it sends no pings.
     let mut frame = Vec::with_capacity(length);
-    fill(reader, &mut frame, length, silence).await?;
+    fill(reader, &mut frame, length, read_timeout).await?;
     Ok(frame)
 }
 
@@ -99,13 +99,13 @@ async fn fill<R: AsyncRead + Unpin>(
     reader: &mut R,
     buffer: &mut Vec<u8>,
     length: usize,
-    silence: Duration,
+    read_timeout: Duration,
 ) -> Result<(), FrameError> {
     while buffer.len() < length {
         let missing = length.saturating_sub(buffer.len()).min(READ_CHUNK_BYTES);
         let mut part = (&mut *reader).take(u64::try_from(missing).unwrap_or(u64::MAX));
-        let read = timeout(silence, part.read_buf(buffer)).await;
-        if read.map_err(|_elapsed| FrameError::ReadTimeout(silence))?? == 0 {
+        let read = timeout(read_timeout, part.read_buf(buffer)).await;
+        if read.map_err(|_elapsed| FrameError::ReadTimeout(read_timeout))?? == 0 {
             return Err(FrameError::ClosedByPeer);
         }
         // The same task also sends. While a long frame arrives fast, the runtime would let it do
@@ -121,11 +121,11 @@ async fn fill<R: AsyncRead + Unpin>(
 pub(super) async fn write<W: AsyncWrite + Unpin>(
     writer: &mut W,
     frame: &[u8],
-    stall: Duration,
+    write_timeout: Duration,
 ) -> Result<(), FrameError> {
-    write_all(writer, &header(frame), stall).await?;
-    write_all(writer, frame, stall).await?;
-    flush(writer, stall).await
+    write_all(writer, &header(frame), write_timeout).await?;
+    write_all(writer, frame, write_timeout).await?;
+    flush(writer, write_timeout).await
 }
 
 /// Returns the header of a message.
@@ -139,16 +139,16 @@ pub(super) fn attachment_header(bytes: &[u8]) -> [u8; HEADER_BYTES] {
     (u32::from_be_bytes(header(bytes)) | ATTACHMENT).to_be_bytes()
 }
 
-/// Writes everything. Each part must be accepted within `stall`.
+/// Writes everything. Each part must be accepted within `write_timeout`.
 pub(super) async fn write_all<W: AsyncWrite + Unpin>(
     writer: &mut W,
     bytes: &[u8],
-    stall: Duration,
+    write_timeout: Duration,
 ) -> Result<(), FrameError> {
     let mut rest = bytes;
     while !rest.is_empty() {
-        let written = timeout(stall, writer.write(rest)).await;
-        let written = written.map_err(|_elapsed| FrameError::WriteTimeout(stall))??;
+        let written = timeout(write_timeout, writer.write(rest)).await;
+        let written = written.map_err(|_elapsed| FrameError::WriteTimeout(write_timeout))??;
         rest = match rest.get(written..) {
             Some(rest) if written > 0 => rest,
             Some(_) | None => return Err(FrameError::Interrupted),
@@ -160,9 +160,11 @@ pub(super) async fn write_all<W: AsyncWrite + Unpin>(
 /// Flushes everything that was written.
 pub(super) async fn flush<W: AsyncWrite + Unpin>(
     writer: &mut W,
-    stall: Duration,
+    write_timeout: Duration,
 ) -> Result<(), FrameError> {
-    timeout(stall, writer.flush()).await.map_err(|_elapsed| FrameError::WriteTimeout(stall))??;
+    timeout(write_timeout, writer.flush())
+        .await
+        .map_err(|_elapsed| FrameError::WriteTimeout(write_timeout))??;
     Ok(())
 }
 

@@ -417,7 +417,7 @@ pub(crate) struct JoinOptions {
 
 /// The data of the member that answers a join request.
 pub(super) struct JoinContext<'a> {
-    pub(super) own: &'a LocalMember,
+    pub(super) local: &'a LocalMember,
     pub(super) tree_seed: [u8; 16],
     pub(super) source: SocketAddr,
     pub(super) join_options: &'a JoinOptions,
@@ -544,7 +544,7 @@ async fn grant(
     let JoinRequestFrame {
         masked_secret, name, address, version, public_key, newest_level, ..
     } = request;
-    let own = context.own;
+    let own = context.local;
     let key = key_digest(&public_key).map_err(|error| error.to_string())?;
     // Another member may have created the token a moment ago, so wait for it.
     let find = |view: &View| session.unmask(&view.cluster.tokens, masked_secret);

@@ -46,7 +46,7 @@ const READ_BYTES: usize = 64 << 10;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum LinkStage {
     /// The prompt connection is open.
-    PromptOpen,
+    UrgentOpen,
     /// Both connections are open.
     BothOpen,
     /// The agent knows that the member is connected. Messages are accepted.
@@ -78,7 +78,7 @@ pub(super) struct Link {
     greeting: MemberList,
     /// The version of the program of the other member.
     version: String,
-    prompt: LaneSender,
+    urgent: LaneSender,
     bulk: LaneSender,
     stage: watch::Sender<LinkStage>,
     /// True if the member has closed the link properly.
@@ -108,7 +108,7 @@ pub(super) struct Links {
     /// Changes with each new link.
     new_links: watch::Sender<()>,
     /// The members that report the removal of this node, with the time of the first report.
-    removals: Mutex<BTreeMap<Incarnation, Instant>>,
+    removal_reports: Mutex<BTreeMap<Incarnation, Instant>>,
     clones: DiskClones,
     pub(super) idle: IdleLinks,
     pub(super) clocks: Arc<MemberClocks>,
@@ -120,9 +120,9 @@ impl Link {
             identity,
             greeting,
             version,
-            prompt: LaneSender::new(PEER_URGENT_QUEUE_BYTES),
+            urgent: LaneSender::new(PEER_URGENT_QUEUE_BYTES),
             bulk: LaneSender::new(memory::shares().member_queue()),
-            stage: watch::Sender::new(LinkStage::PromptOpen),
+            stage: watch::Sender::new(LinkStage::UrgentOpen),
             was_closed_by_peer: AtomicBool::new(false),
             frame_received: Arc::default(),
             pings: Pings::default(),
@@ -131,7 +131,7 @@ impl Link {
 
     fn sender(&self, lane: Lane) -> &LaneSender {
         match lane {
-            Lane::Urgent => &self.prompt,
+            Lane::Urgent => &self.urgent,
             Lane::Bulk => &self.bulk,
         }
     }
@@ -202,7 +202,7 @@ impl Links {
             roster,
             current: Mutex::default(),
             new_links: watch::Sender::default(),
-            removals: Mutex::default(),
+            removal_reports: Mutex::default(),
             clones: DiskClones::default(),
             idle: IdleLinks::default(),
             clocks: Arc::default(),
@@ -231,27 +231,27 @@ impl Links {
     }
 
     /// Returns the members that report the removal of this node.
-    pub(super) fn removals(&self) -> MutexGuard<'_, BTreeMap<Incarnation, Instant>> {
-        self.removals.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn removal_reports(&self) -> MutexGuard<'_, BTreeMap<Incarnation, Instant>> {
+        self.removal_reports.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sends messages, which must all be for the same member. Drops them if there is no link.
     pub(super) fn send(&self, messages: &[ToPeer]) {
         let Some(link) = messages.first().and_then(|first| self.current(first.to)) else { return };
-        let (mut prompt, mut bulk) = (Vec::new(), Vec::new());
+        let (mut urgent, mut bulk) = (Vec::new(), Vec::new());
         for ToPeer { to, message } in messages {
             match message.encode() {
                 Ok(mut bytes) if bytes.len() <= PEER_BULK_BYTES_MAX => {
                     if timestamp::has_timestamp(message) {
                         timestamp::append(&mut bytes);
                     }
-                    let is_prompt =
+                    let is_urgent =
                         bytes.len() <= PEER_URGENT_BYTES_MAX && message.lane() == Lane::Urgent;
-                    let parcel = EncodedMessage {
+                    let encoded = EncodedMessage {
                         message: bytes,
                         attachments: message.large_entries().to_vec(),
                     };
-                    if is_prompt { &mut prompt } else { &mut bulk }.push(parcel);
+                    if is_urgent { &mut urgent } else { &mut bulk }.push(encoded);
                 }
                 Ok(it) => tracing::error!(
                     to = to.0,
@@ -263,7 +263,7 @@ impl Links {
                 }
             }
         }
-        link.prompt.send(prompt);
+        link.urgent.send(urgent);
         link.bulk.send(bulk);
     }
 
@@ -297,7 +297,7 @@ impl Links {
             Arc::new(Link::new(identity, greeting.members, sanitize_name(&greeting.version)));
         current.insert(identity.peer, Arc::clone(&link));
         drop(current);
-        self.removals().remove(&identity.peer);
+        self.removal_reports().remove(&identity.peer);
         self.new_links.send_replace(());
         tasks.spawn(Arc::clone(self).supervise(Arc::clone(&link), previous));
         Some(link)
@@ -306,18 +306,18 @@ impl Links {
     /// Returns whether another process is connected as this member, and still runs. Then one of the
     /// two uses a clone of the other's disk. After a restart, this returns false, because the link
     /// of the earlier process is closed or silent.
-    pub(super) async fn is_clone(&self, identity: &LinkIdentity) -> bool {
+    pub(super) async fn detect_clone(&self, identity: &LinkIdentity) -> bool {
         let is_other = |link: &Arc<Link>| {
             link.identity.boot != identity.boot && *link.stage.borrow() == LinkStage::Announced
         };
-        let runs = match self.current(identity.peer).filter(is_other) {
+        let is_running = match self.current(identity.peer).filter(is_other) {
             Some(link) => link.is_alive().await,
             None => false,
         };
-        if runs {
+        if is_running {
             self.clones.record(identity.peer, identity.boot);
         }
-        runs || self.clones.is_refused(identity.peer, identity.boot)
+        is_running || self.clones.is_refused(identity.peer, identity.boot)
     }
 
     /// Completes a link when its bulk connection is open. Returns `None` if the link no longer
@@ -325,18 +325,18 @@ impl Links {
     pub(super) fn complete_link(&self, peer: Incarnation, link_id: u64) -> Option<Arc<Link>> {
         let link = self.current(peer).filter(|link| link.identity.link_id == link_id)?;
         let completes = link.stage.send_if_modified(|stage| {
-            let is_prompt_only = *stage == LinkStage::PromptOpen;
-            if is_prompt_only {
+            let is_urgent_only = *stage == LinkStage::UrgentOpen;
+            if is_urgent_only {
                 *stage = LinkStage::BothOpen;
             }
-            is_prompt_only
+            is_urgent_only
         });
         completes.then_some(link)
     }
 
-    /// Closes all links for which `stays` returns false.
-    pub(super) fn retain(&self, stays: impl Fn(&LinkIdentity) -> bool) {
-        self.lock().values().filter(|link| !stays(&link.identity)).for_each(|link| link.close());
+    /// Closes all links for which `keep` returns false.
+    pub(super) fn retain(&self, keep: impl Fn(&LinkIdentity) -> bool) {
+        self.lock().values().filter(|link| !keep(&link.identity)).for_each(|link| link.close());
     }
 
     /// Closes all links.
@@ -455,7 +455,7 @@ impl Links {
 
     /// Sends the messages in the queue, or a ping if there are none.
     async fn transmit(&self, link: &Link, lane: Lane) -> LaneError {
-        let stall = Duration::from_millis(match lane {
+        let write_timeout = Duration::from_millis(match lane {
             Lane::Urgent => PEER_WRITE_STALL_MS,
             // A slow member reads nothing here while it decodes a long entry. A dead one is silent.
             Lane::Bulk => COMPUTING_MS_MAX,
@@ -470,7 +470,7 @@ impl Links {
             };
             let mut messages = queue.take(WRITE_BYTES);
             messages.extend(keepalive);
-            if let Err(error) = transmit_all(writer, pending, messages, stall).await {
+            if let Err(error) = transmit_all(writer, pending, messages, write_timeout).await {
                 return error.into();
             }
         }
@@ -528,27 +528,27 @@ async fn transmit_all<W: AsyncWrite + Unpin>(
     writer: &mut W,
     buffer: &mut Vec<u8>,
     messages: Vec<EncodedMessage>,
-    stall: Duration,
+    write_timeout: Duration,
 ) -> Result<(), FrameError> {
     for EncodedMessage { message, attachments } in messages {
         for payload in attachments {
             buffer.extend_from_slice(&frame::attachment_header(&payload));
-            frame::write_all(writer, buffer, stall).await?;
+            frame::write_all(writer, buffer, write_timeout).await?;
             buffer.clear();
-            frame::write_all(writer, &payload, stall).await?;
+            frame::write_all(writer, &payload, write_timeout).await?;
         }
         buffer.extend_from_slice(&frame::header(&message));
         if message.len() <= COPY_BYTES_MAX {
             buffer.extend_from_slice(&message);
         } else {
-            frame::write_all(writer, buffer, stall).await?;
+            frame::write_all(writer, buffer, write_timeout).await?;
             buffer.clear();
-            frame::write_all(writer, &message, stall).await?;
+            frame::write_all(writer, &message, write_timeout).await?;
         }
     }
-    frame::write_all(writer, buffer, stall).await?;
+    frame::write_all(writer, buffer, write_timeout).await?;
     buffer.clear();
-    frame::flush(writer, stall).await
+    frame::flush(writer, write_timeout).await
 }
 
 #[cfg(test)]

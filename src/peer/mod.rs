@@ -104,11 +104,11 @@ pub(crate) enum PeerEvent {
 #[derive(Debug)]
 pub(crate) struct LargeEntryPermit(OwnedSemaphorePermit);
 
-/// The events for the agent. In `prompt`, the event `Connected` of a member comes before the
+/// The events for the agent. In `urgent`, the event `Connected` of a member comes before the
 /// messages of that member.
 #[derive(Debug)]
 pub(crate) struct PeerEvents {
-    pub(crate) prompt: mpsc::Receiver<PeerEvent>,
+    pub(crate) urgent: mpsc::Receiver<PeerEvent>,
     pub(crate) bulk: mpsc::Receiver<PeerEvent>,
 }
 
@@ -119,14 +119,14 @@ pub(crate) struct PeerHandle {
     roster: Arc<Roster>,
     authority: watch::Sender<Option<Authority>>,
     snapshots: mpsc::Sender<SendSnapshot>,
-    sending: SentSnapshots,
+    snapshots_in_use: SnapshotsInUse,
 }
 
 /// The snapshots that are read from the disk, now or soon. Their files must not be deleted.
 #[derive(Debug, Clone, Default)]
-struct SentSnapshots(Arc<Mutex<Vec<LogIndex>>>);
+struct SnapshotsInUse(Arc<Mutex<Vec<LogIndex>>>);
 
-impl SentSnapshots {
+impl SnapshotsInUse {
     fn lock(&self) -> MutexGuard<'_, Vec<LogIndex>> {
         // Each change is a single call, so the list is consistent even after a panic.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
@@ -147,7 +147,7 @@ impl SentSnapshots {
 /// Sends events to the agent.
 #[derive(Debug, Clone)]
 struct PeerEventSender {
-    prompt: mpsc::Sender<PeerEvent>,
+    urgent: mpsc::Sender<PeerEvent>,
     bulk: mpsc::Sender<PeerEvent>,
 }
 
@@ -196,9 +196,9 @@ impl PeerHandle {
     /// Sends a snapshot in the background. Returns `Failed` if too many snapshots wait to be sent.
     pub(crate) fn send_snapshot(&self, snapshot: SendSnapshot) -> Result<(), SnapshotDelivery> {
         let index = snapshot.index;
-        self.sending.begin(index);
+        self.snapshots_in_use.begin(index);
         self.snapshots.try_send(snapshot).map_err(|_full_or_gone| {
-            self.sending.end(index);
+            self.snapshots_in_use.end(index);
             SnapshotDelivery::Failed
         })
     }
@@ -210,15 +210,15 @@ impl PeerHandle {
     }
 
     /// Returns the indexes of the snapshots that are being sent. They must not be deleted.
-    pub(crate) fn sent_snapshots(&self) -> Vec<LogIndex> {
-        self.sending.lock().clone()
+    pub(crate) fn snapshots_being_sent(&self) -> Vec<LogIndex> {
+        self.snapshots_in_use.lock().clone()
     }
 }
 
 impl PeerEventSender {
     /// Sends an event to the agent, after all earlier events. Returns false if the agent has ended.
     async fn send(&self, event: PeerEvent) -> bool {
-        self.prompt.send(event).await.is_ok()
+        self.urgent.send(event).await.is_ok()
     }
 
     /// Passes a message to the agent. Waits while the agent has too many messages. Returns false if
@@ -232,7 +232,7 @@ impl PeerEventSender {
     ) -> bool {
         let event = PeerEvent::Message { from, message, memory_permit };
         let queue = match lane {
-            Lane::Urgent => &self.prompt,
+            Lane::Urgent => &self.urgent,
             Lane::Bulk => &self.bulk,
         };
         let is_taken = queue.send(event).await.is_ok();

@@ -8,14 +8,14 @@ use super::greeting::{ConnectionPurpose, Greeting, LocalMember, OpeningFrame, Pe
 use super::last_errors::LastErrors;
 use super::link::{Link, LinkIdentity, LinkRefusal, Links};
 use super::membership::roster::{MemberStatus, Roster};
-use super::security::authority::{MemberName, MemberProof};
-use super::security::credentials_file::wait_for_certificate;
+use super::security::authority::{KeyOrCertificate, MemberName};
+use super::security::credentials_file::ensure_certificate;
 use super::security::tls::{JOIN_PROTOCOL, PEER_PROTOCOL, SEED_PROTOCOL, Tls, is_certificate_of};
 use super::snapshot::transfers::{ReceiveSlot, receive_snapshot, send_snapshot};
 use super::takeover::foreign_cluster::{announce_takeover, watch_seeds};
 use super::takeover::forks::StoredFork;
 use super::takeover::lost_members::{answer_survivor, watch_lost_members};
-use super::{PeerEvent, PeerEventSender, PeerEvents, PeerHandle, SentSnapshots, join};
+use super::{PeerEvent, PeerEventSender, PeerEvents, PeerHandle, SnapshotsInUse, join};
 use crate::admission::connections::Listener;
 use crate::admission::memory::Owner;
 use crate::limits::{PEER_BULK_EVENTS_MAX, PEER_SNAPSHOTS_MAX, PEER_URGENT_EVENTS_MAX};
@@ -47,11 +47,11 @@ const BACKLOG: u32 = 1024;
 
 /// The settings for the connections between members.
 pub(crate) struct PeerSettings {
-    pub(crate) own: LocalMember,
+    pub(crate) local: LocalMember,
     /// The secret seed for the shape of the data trees. Nodes that join receive it.
     pub(crate) tree_seed: [u8; 16],
     /// The key of this node. Without a certificate, the node waits for the certificate authority.
-    pub(crate) proof: MemberProof,
+    pub(crate) own_key: KeyOrCertificate,
     /// The socket for connections from other members, if one is configured. It does not accept
     /// connections before this node has a certificate.
     pub(crate) socket: Option<TcpSocket>,
@@ -60,7 +60,7 @@ pub(crate) struct PeerSettings {
     /// The members that are known before the agent knows any.
     pub(crate) members: MemberList,
     /// Addresses to try if a member does not answer at its known address.
-    pub(crate) contacts: Vec<String>,
+    pub(crate) fallbacks: Vec<String>,
     /// The setting `seeds`.
     pub(crate) seeds: Vec<String>,
     pub(crate) join_options: join::JoinOptions,
@@ -76,12 +76,12 @@ pub(crate) struct PeerServer {
     roster: Arc<Roster>,
     authority: watch::Receiver<Option<Authority>>,
     snapshots: mpsc::Receiver<SendSnapshot>,
-    sending: SentSnapshots,
+    snapshots_in_use: SnapshotsInUse,
 }
 
 /// The data that all tasks of the server share.
 pub(super) struct PeerContext {
-    pub(super) own: LocalMember,
+    pub(super) local: LocalMember,
     pub(super) tree_seed: [u8; 16],
     pub(super) tls: Tls,
     pub(super) links: Arc<Links>,
@@ -89,16 +89,16 @@ pub(super) struct PeerContext {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) schema: Arc<Schema>,
     pub(super) tasks: Tasks,
-    pub(super) sending: SentSnapshots,
+    pub(super) snapshots_in_use: SnapshotsInUse,
     pub(super) admission: AdmissionControl,
     /// The known members. Only their connections are accepted.
     pub(super) roster: Arc<Roster>,
-    pub(super) contacts: Vec<String>,
+    pub(super) fallbacks: Vec<String>,
     pub(super) addresses: AddressCache,
     pub(super) forks: Vec<StoredFork>,
     pub(super) join_options: join::JoinOptions,
     pub(super) agent: AgentHandle,
-    pub(super) receiving: ReceiveSlot,
+    pub(super) receive_slot: ReceiveSlot,
     last_errors: Mutex<LastErrors>,
     /// Limits the log lines about refused join requests.
     join_refusal_limit: LogRateLimit,
@@ -108,14 +108,14 @@ pub(super) struct PeerContext {
 
 /// Returns the interface for the agent, the events for the agent, and the server.
 pub(crate) fn open(settings: PeerSettings) -> (PeerHandle, PeerEvents, PeerServer) {
-    let (prompt, prompt_events) = mpsc::channel(PEER_URGENT_EVENTS_MAX);
+    let (urgent, urgent_events) = mpsc::channel(PEER_URGENT_EVENTS_MAX);
     let (bulk, bulk_events) = mpsc::channel(PEER_BULK_EVENTS_MAX);
-    let events = PeerEventSender { prompt, bulk };
+    let events = PeerEventSender { urgent, bulk };
     let roster = Arc::new(Roster::new(settings.members.clone()));
     let links = Arc::new(Links::new(events.clone(), Arc::clone(&roster)));
     let (authority, authority_receiver) = watch::channel(None);
     let (snapshots, snapshots_receiver) = mpsc::channel(PEER_SNAPSHOTS_MAX);
-    let sending = SentSnapshots::default();
+    let snapshots_in_use = SnapshotsInUse::default();
     let server = PeerServer {
         settings,
         links: Arc::clone(&links),
@@ -123,10 +123,10 @@ pub(crate) fn open(settings: PeerSettings) -> (PeerHandle, PeerEvents, PeerServe
         roster: Arc::clone(&roster),
         authority: authority_receiver,
         snapshots: snapshots_receiver,
-        sending: sending.clone(),
+        snapshots_in_use: snapshots_in_use.clone(),
     };
-    let handle = PeerHandle { links, roster, authority, snapshots, sending };
-    (handle, PeerEvents { prompt: prompt_events, bulk: bulk_events }, server)
+    let handle = PeerHandle { links, roster, authority, snapshots, snapshots_in_use };
+    (handle, PeerEvents { urgent: urgent_events, bulk: bulk_events }, server)
 }
 
 impl PeerServer {
@@ -138,20 +138,21 @@ impl PeerServer {
         admission: AdmissionControl,
         shutdown: Shutdown,
     ) {
-        let Self { settings, links, events, roster, authority, snapshots, sending } = self;
-        let PeerSettings { own, tree_seed, proof, disk, schema, socket, listen, contacts, .. } =
-            settings;
+        let Self { settings, links, events, roster, authority, snapshots, snapshots_in_use } = self;
+        let PeerSettings {
+            local, tree_seed, own_key, disk, schema, socket, listen, fallbacks, ..
+        } = settings;
         let mut stopping = shutdown.clone();
         let tls = tokio::select! {
             () = stopping.requested() => return,
-            tls = wait_for_certificate(proof, own.name, authority, Arc::clone(&disk)) => tls,
+            tls = ensure_certificate(own_key, local.name, authority, Arc::clone(&disk)) => tls,
         };
         let Some(tls) = tls else { return };
         let (tasks, running) = tasks::channel();
-        let shared = Arc::new(PeerContext {
+        let ctx = Arc::new(PeerContext {
             addresses: AddressCache::load(&*disk),
             forks: super::takeover::forks::read(&*disk),
-            own,
+            local,
             tree_seed,
             tls,
             links,
@@ -159,13 +160,13 @@ impl PeerServer {
             disk,
             schema,
             tasks,
-            sending,
+            snapshots_in_use,
             admission,
             roster,
-            contacts,
+            fallbacks,
             join_options: settings.join_options,
             agent,
-            receiving: ReceiveSlot::default(),
+            receive_slot: ReceiveSlot::default(),
             last_errors: Mutex::default(),
             join_refusal_limit: LogRateLimit::default(),
             unknown_node_limit: LogRateLimit::default(),
@@ -186,25 +187,25 @@ impl PeerServer {
             tracing::info!(%address, "listening for members");
         }
         tokio::join!(
-            shared.addresses.persist_changes(&shared.disk, shutdown.clone()),
-            watch_seeds(&shared, settings.seeds, shutdown.clone()),
-            watch_lost_members(&shared, shutdown.clone()),
-            accept(&shared, listener, shutdown.clone()),
-            maintain_links(&shared, shutdown.clone()),
-            stream_snapshots(&shared, snapshots, shutdown),
+            ctx.addresses.persist_changes(&ctx.disk, shutdown.clone()),
+            watch_seeds(&ctx, settings.seeds, shutdown.clone()),
+            watch_lost_members(&ctx, shutdown.clone()),
+            accept(&ctx, listener, shutdown.clone()),
+            maintain_links(&ctx, shutdown.clone()),
+            stream_snapshots(&ctx, snapshots, shutdown),
         );
-        shared.links.close_all();
-        drop(shared);
+        ctx.links.close_all();
+        drop(ctx);
         running.ended().await;
     }
 }
 
 /// Accepts connections until the shutdown signal.
-async fn accept(shared: &Arc<PeerContext>, listener: Option<TcpListener>, mut shutdown: Shutdown) {
+async fn accept(ctx: &Arc<PeerContext>, listener: Option<TcpListener>, mut shutdown: Shutdown) {
     let Some(listener) = listener else { return };
     loop {
         let accept = async {
-            shared.admission.ready(Listener::Members).await;
+            ctx.admission.ready(Listener::Members).await;
             listener.accept().await
         };
         let accepted = tokio::select! {
@@ -215,50 +216,49 @@ async fn accept(shared: &Arc<PeerContext>, listener: Option<TcpListener>, mut sh
             Ok((stream, mut source)) => {
                 // A listener for both families shows IPv4 addresses in the form of IPv6.
                 source.set_ip(source.ip().to_canonical());
-                let Some(permit) = shared.admission.admit_connection(Listener::Members, source)
-                else {
+                let Some(permit) = ctx.admission.admit_connection(Listener::Members, source) else {
                     continue;
                 };
-                let shared = Arc::clone(shared);
+                let ctx = Arc::clone(ctx);
                 let stop = shutdown.clone();
-                shared.tasks.clone().spawn(async move {
+                ctx.tasks.clone().spawn(async move {
                     let mut stopping = stop.clone();
                     // No link may begin after the shutdown signal, because nobody would close it.
                     tokio::select! {
                         biased;
                         () = stopping.requested() => {}
                         () = permit.closed() => {}
-                        () = Box::pin(shared.serve_connection(stream, source, &permit)) => {}
+                        () = Box::pin(ctx.serve_connection(stream, source, &permit)) => {}
                     }
                 });
                 // Let the task of this connection run first. It records whether the other side has
                 // already sent data, which matters if the next connection displaces a silent one.
                 tokio::task::yield_now().await;
             }
-            Err(error) => shared.admission.accept_failed("members", &error).await,
+            Err(error) => ctx.admission.accept_failed("members", &error).await,
         }
     }
 }
 
 /// Keeps this node connected to all members until the shutdown signal. Closes the links to removed
 /// members and to members with another key.
-async fn maintain_links(shared: &Arc<PeerContext>, mut shutdown: Shutdown) {
-    let mut members = shared.roster.subscribe();
+async fn maintain_links(ctx: &Arc<PeerContext>, mut shutdown: Shutdown) {
+    let mut members = ctx.roster.subscribe();
     let mut dialing: Vec<(PeerAddress, ShutdownSender)> = Vec::new();
     loop {
-        let own = shared.own.name.incarnation;
+        let own_id = ctx.local.name.incarnation;
         let mut peers = members.borrow_and_update().members();
-        shared.links.retain(|identity| shared.is_member(identity));
+        ctx.links.retain(|identity| ctx.is_member(identity));
         // A member without an address must connect to this node.
-        peers.retain(|peer| peer.incarnation != own && !peer.address.is_empty());
+        peers.retain(|peer| peer.incarnation != own_id && !peer.address.is_empty());
         dialing.retain(|(peer, _)| peers.contains(peer));
         for peer in peers {
             if dialing.iter().any(|(known, _)| *known == peer) {
                 continue;
             }
             let (stop, stopping) = shutdown::channel();
-            let (context, shutdown) = (Arc::clone(shared), shutdown.clone());
-            shared.tasks.spawn(keep_connected(context, peer.clone(), stopping, shutdown));
+            let (context, shutdown) = (Arc::clone(ctx), shutdown.clone());
+            ctx.tasks.spawn(keep_connected(context, peer.clone(), stopping, shutdown));
             dialing.push((peer, stop));
         }
         tokio::select! {
@@ -270,7 +270,7 @@ async fn maintain_links(shared: &Arc<PeerContext>, mut shutdown: Shutdown) {
 
 /// Sends the snapshots that the agent requests, until the shutdown signal.
 async fn stream_snapshots(
-    shared: &Arc<PeerContext>,
+    ctx: &Arc<PeerContext>,
     mut snapshots: mpsc::Receiver<SendSnapshot>,
     mut shutdown: Shutdown,
 ) {
@@ -280,7 +280,7 @@ async fn stream_snapshots(
             request = snapshots.recv() => request,
         };
         let Some(request) = request else { return };
-        shared.tasks.spawn(send_snapshot(Arc::clone(shared), request, shutdown.clone()));
+        ctx.tasks.spawn(send_snapshot(Arc::clone(ctx), request, shutdown.clone()));
     }
 }
 
@@ -330,7 +330,7 @@ impl PeerContext {
     /// Reports to the agent that a member runs, but does not work with this one. If the queue of
     /// the agent is full, the next attempt reports it.
     pub(super) fn report_refusal(&self, peer: Incarnation, why: String) {
-        self.events.prompt.try_send(PeerEvent::Refused { peer, why }).ok();
+        self.events.urgent.try_send(PeerEvent::Refused { peer, why }).ok();
     }
 
     /// Forgets the errors of a member, because the problem is solved.
@@ -340,7 +340,7 @@ impl PeerContext {
 
     /// Returns the greeting for a member.
     pub(super) fn greeting(&self, to: Incarnation, purpose: ConnectionPurpose) -> Greeting {
-        self.own.greeting(to, purpose, self.roster.list())
+        self.local.greeting(to, purpose, self.roster.list())
     }
 
     /// Begins a link to a member when its prompt connection is open.
@@ -353,7 +353,7 @@ impl PeerContext {
         identity: LinkIdentity,
         greeting: Greeting,
     ) -> Result<Arc<Link>, LinkRefusal> {
-        if self.links.is_clone(&identity).await {
+        if self.links.detect_clone(&identity).await {
             return Err(LinkRefusal::AlreadyRunning);
         }
         let link = self
@@ -395,10 +395,10 @@ impl PeerContext {
         };
         permit.keys_exchanged();
         let protocol = stream.get_ref().1.alpn_protocol();
-        let (own, tree_seed, join_refusal_limit) =
-            (&self.own, self.tree_seed, &self.join_refusal_limit);
+        let (local, tree_seed, join_refusal_limit) =
+            (&self.local, self.tree_seed, &self.join_refusal_limit);
         let request = join::JoinContext {
-            own,
+            local,
             tree_seed,
             source,
             join_options: &self.join_options,
@@ -495,8 +495,8 @@ impl PeerContext {
 
     /// Returns whether the sender of a greeting has a lineage that this node has ended, and logs that.
     fn has_taken_over(&self, greeting: &Greeting) -> bool {
-        let previous_name = MemberName { lineage: greeting.lineage, ..self.own.name };
-        let is_previous = previous_name != self.own.name
+        let previous_name = MemberName { lineage: greeting.lineage, ..self.local.name };
+        let is_previous = previous_name != self.local.name
             && is_certificate_of(&self.tls.certificate, &previous_name);
         if is_previous {
             let text = "refused a member from before the takeover";
@@ -545,7 +545,7 @@ impl PeerContext {
         greeting: &Greeting,
         stream: &TlsStream<TcpStream>,
     ) -> Result<(), PeerMismatch> {
-        let (from, to) = (greeting.from, self.own.name.incarnation);
+        let (from, to) = (greeting.from, self.local.name.incarnation);
         // If there is a certificate, the authority of this cluster has signed it. Otherwise, the
         // handshake would have failed.
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
@@ -557,7 +557,7 @@ impl PeerContext {
         if !certificate.is_some_and(|certificate| is_certificate_of(certificate, &name)) {
             return Err(PeerMismatch::Certificate { from, to });
         }
-        self.own.check(greeting, self.roster.list().level)?;
+        self.local.check(greeting, self.roster.list().level)?;
         let status = self.roster.status(from);
         match status {
             MemberStatus::Member(_) if peer_key(stream).is_some_and(|key| status.has_key(key)) => {

@@ -4,7 +4,7 @@ use super::frame;
 use super::greeting::{ConnectionPurpose, LocalMember, OpeningFrame};
 use super::join::{JoinError, JoinSettings, join};
 use super::security::authority::{
-    Credentials, MemberKey, MemberName, MemberProof, create, fingerprint, sign,
+    Credentials, KeyOrCertificate, MemberKey, MemberName, create, fingerprint, sign,
 };
 use super::security::tls::{PEER_PROTOCOL, Tls, join_client};
 use super::{PeerEvent, PeerEvents, PeerHandle, PeerSettings, ReceivedSnapshot, open};
@@ -113,10 +113,10 @@ fn without_address(authority: &Authority, own: &LocalMember) -> PeerAddress {
 impl Member {
     async fn start(authority: &Authority, own: LocalMember) -> Self {
         let credentials = credentials(authority, &own.name);
-        Self::start_with(MemberProof::Certified(credentials), own).await
+        Self::start_with(KeyOrCertificate::Certified(credentials), own).await
     }
 
-    async fn start_with(proof: MemberProof, own: LocalMember) -> Self {
+    async fn start_with(proof: KeyOrCertificate, own: LocalMember) -> Self {
         let key = proof.key_digest();
         let directory = tempfile::tempdir().unwrap();
         let socket = bind("127.0.0.1:0".parse().unwrap()).unwrap();
@@ -125,13 +125,13 @@ impl Member {
         let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(directory.path()).unwrap());
         let settings = PeerSettings {
             join_options: Default::default(),
-            own,
+            local: own,
             tree_seed: [5; 16],
-            proof,
+            own_key: proof,
             socket: Some(socket),
             listen: address,
             members: MemberList::default(),
-            contacts: Vec::new(),
+            fallbacks: Vec::new(),
             seeds: Vec::new(),
             disk: Arc::clone(&disk),
             schema: schema(),
@@ -167,7 +167,7 @@ impl Member {
     }
 
     async fn event(&mut self) -> PeerEvent {
-        timeout(TIMEOUT, self.events.prompt.recv()).await.expect("an event in time").unwrap()
+        timeout(TIMEOUT, self.events.urgent.recv()).await.expect("an event in time").unwrap()
     }
 
     async fn connected(&mut self) -> Incarnation {
@@ -201,7 +201,7 @@ impl Member {
 
     async fn receive(&mut self, lane: Lane) -> (Incarnation, Vec<u8>) {
         let events = match lane {
-            Lane::Urgent => &mut self.events.prompt,
+            Lane::Urgent => &mut self.events.urgent,
             Lane::Bulk => &mut self.events.bulk,
         };
         let event = loop {
@@ -267,7 +267,7 @@ async fn messages_are_delivered_in_both_directions_on_both_connections() {
 #[tokio::test]
 async fn a_message_for_an_agent_that_has_just_ended_does_not_end_the_link() {
     let (mut first, mut second, _) = pair().await;
-    first.events.prompt.close();
+    first.events.urgent.close();
     second.send(&first, Lane::Urgent, vec![1]);
     for _ in 0..20 {
         second.send(&first, Lane::Bulk, vec![2]);
@@ -493,7 +493,7 @@ async fn an_incomplete_link_is_closed_and_never_reported() {
     // The open connection must be closed.
     let mut rest = Vec::new();
     drop(timeout(TIMEOUT, prompt.read_to_end(&mut rest)).await.expect("it is closed"));
-    assert!(first.events.prompt.try_recv().is_err(), "the agent must not know of it");
+    assert!(first.events.urgent.try_recv().is_err(), "the agent must not know of it");
 }
 
 /// Connects to a member as soon as it listens.

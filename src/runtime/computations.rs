@@ -165,7 +165,7 @@ impl Computations {
         // A session has one request at a time, so the limit of sessions also limits the waiting
         // requests.
         let unlimited = usize::MAX;
-        let history_permits = if memory::is_frugal() { 1 } else { MESSAGES_PARSED_MAX };
+        let history_permits = if memory::has_small_budget() { 1 } else { MESSAGES_PARSED_MAX };
         Self {
             threads,
             messages: FairQueue::new(MESSAGES_PARSED_MAX, unlimited),

@@ -46,10 +46,10 @@ pub(crate) struct AgentHandle {
     views: watch::Receiver<Arc<View>>,
     /// Each view with other data than the one before, after it was published.
     changes: broadcast::Sender<Arc<View>>,
-    ends: broadcast::Sender<SessionClose>,
+    session_ends: broadcast::Sender<SessionClose>,
     lease: Arc<ReadLease>,
     /// The times that durable writes to the log took.
-    flushes: Arc<Durations>,
+    flush_times: Arc<Durations>,
     step_timer: Arc<StepTimer>,
 }
 
@@ -100,9 +100,9 @@ impl AgentHandle {
             requests,
             views,
             changes: broadcast::Sender::new(PUSH_QUEUE_MAX),
-            ends,
+            session_ends: ends,
             lease,
-            flushes,
+            flush_times: flushes,
             step_timer,
         }
     }
@@ -113,8 +113,8 @@ impl AgentHandle {
     }
 
     /// Returns the times that durable writes took, so that the engine can add to them.
-    pub(crate) fn flushes(&self) -> Arc<Durations> {
-        Arc::clone(&self.flushes)
+    pub(crate) fn flush_times(&self) -> Arc<Durations> {
+        Arc::clone(&self.flush_times)
     }
 
     /// Returns the channel for the views that have new data.
@@ -249,7 +249,7 @@ impl AgentHandle {
             let wait_ms = u64::try_from(read_wait.as_millis()).unwrap_or(u64::MAX);
             let requested_at = clock::now();
             match self.request(SessionEvent::Read { wait_ms }).await {
-                Some(Answer::Ok) => self.lease.freshness.confirm(requested_at),
+                Some(Answer::Ok) => self.lease.freshness.mark_fresh(requested_at),
                 Some(_) | None => return Err(MaybeStale),
             }
         }
@@ -280,8 +280,8 @@ impl AgentHandle {
     }
 
     /// Subscribes to the sessions that the agent ends from now on.
-    pub(crate) fn ends(&self) -> SessionEndEvents {
-        SessionEndEvents(self.ends.subscribe())
+    pub(crate) fn session_ends(&self) -> SessionEndEvents {
+        SessionEndEvents(self.session_ends.subscribe())
     }
 }
 
@@ -344,7 +344,7 @@ impl ReadLease {
         self.received.store(received, Ordering::Release);
         let earlier_ms = self.until_ms.swap(until_ms, Ordering::AcqRel);
         if earlier_ms != until_ms {
-            self.freshness.confirm(Timestamp(earlier_ms).min(clock::now()));
+            self.freshness.mark_fresh(Timestamp(earlier_ms).min(clock::now()));
         }
         self.renewed.notify_waiters();
     }

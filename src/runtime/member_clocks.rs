@@ -48,7 +48,7 @@ impl MemberClocks {
     }
 
     /// Returns the time for a change. A time in the future would stay with all later events.
-    pub(crate) fn agreed_time(&self) -> WallTime {
+    pub(crate) fn corrected_time(&self) -> WallTime {
         WallTime(clock::wall().0.saturating_add_signed(self.correction_ms.load(Ordering::Relaxed)))
     }
 

@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_blocked_thread_makes_none() {
+    fn a_blocked_thread_makes_no_progress() {
         let progress = ThreadProgress::default();
         let end = Barrier::new(2);
         let stalled = std::thread::scope(|scope| {

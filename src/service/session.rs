@@ -208,7 +208,7 @@ impl ClientSession {
         }
 
         // Subscribe before the session is open, so that no event about it is missed.
-        let mut ends = self.service.agent.ends();
+        let mut ends = self.service.agent.session_ends();
         let id = self.open().await.map_err(|error| SessionRefusal(error.message))?.id;
 
         let session = id.0;
@@ -289,7 +289,7 @@ impl ClientSession {
 
     async fn ended_by_agent(&self) -> EndCause {
         match self.stage_when(|stage| matches!(stage, Stage::Open(_))).await {
-            Stage::Open(key) => self.service.agent.ends().wait_for(key.id).await,
+            Stage::Open(key) => self.service.agent.session_ends().wait_for(key.id).await,
             _ => std::future::pending().await,
         }
     }

@@ -79,7 +79,11 @@ impl SessionService {
         );
 
         let help = "The latency of a durable write to the log.";
-        page.add_durations("quorate_storage_flush_duration_seconds", help, &self.agent.flushes());
+        page.add_durations(
+            "quorate_storage_flush_duration_seconds",
+            help,
+            &self.agent.flush_times(),
+        );
         page
     }
 

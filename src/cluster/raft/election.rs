@@ -48,23 +48,23 @@ pub(super) struct ElectionTimeouts {
     generator: SplitMix64,
     timeout: usize,
     /// The term and the role of the node when the timeout was drawn.
-    drawn_as: (u64, StateRole),
+    drawn_for: (u64, StateRole),
     /// If this is a multiple of `ticks`, only one of so many ticks counts.
     pub(super) stretched_ticks: usize,
-    skipped: usize,
+    skipped_ticks: usize,
 }
 
 impl ElectionTimeouts {
     pub(super) fn new(ticks: usize, seed: u64) -> ElectionTimeouts {
         let generator = SplitMix64::new(seed);
-        let drawn_as = (0, StateRole::Follower);
+        let drawn_for = (0, StateRole::Follower);
         let mut timeouts = ElectionTimeouts {
             ticks,
             generator,
             timeout: 0,
-            drawn_as,
+            drawn_for,
             stretched_ticks: 0,
-            skipped: 0,
+            skipped_ticks: 0,
         };
         timeouts.draw();
         timeouts
@@ -74,15 +74,15 @@ impl ElectionTimeouts {
     /// everything that can change them.
     pub(super) fn renew<T: Storage>(&mut self, raft: &Raft<T>) {
         let now = (raft.term, raft.state);
-        if now != self.drawn_as {
-            self.drawn_as = now;
+        if now != self.drawn_for {
+            self.drawn_for = now;
             self.draw();
         }
     }
 
     /// Returns whether the timeout has expired after `elapsed` ticks without a leader. If so, draws
     /// a new one.
-    pub(super) fn has_expired(&mut self, elapsed: usize) -> bool {
+    pub(super) fn poll_expiry(&mut self, elapsed: usize) -> bool {
         let over = elapsed >= self.timeout;
         if over {
             self.draw();
@@ -92,11 +92,11 @@ impl ElectionTimeouts {
 
     /// Cancels out the next tick if it does not count. Heartbeats have a counter of their own.
     pub(super) fn before_tick<T: Storage>(&mut self, raft: &mut Raft<T>) {
-        if (self.skipped + 2) * self.ticks <= self.stretched_ticks {
-            self.skipped += 1;
+        if (self.skipped_ticks + 2) * self.ticks <= self.stretched_ticks {
+            self.skipped_ticks += 1;
             raft.election_elapsed = raft.election_elapsed.saturating_sub(1);
         } else {
-            self.skipped = 0;
+            self.skipped_ticks = 0;
         }
     }
 
@@ -135,9 +135,9 @@ mod tests {
         for _ in 0..20 {
             let timeout = timeouts.timeout;
             assert!((100..200).contains(&timeout));
-            assert!(!timeouts.has_expired(timeout - 1));
+            assert!(!timeouts.poll_expiry(timeout - 1));
             assert_eq!(timeouts.timeout, timeout);
-            assert!(timeouts.has_expired(timeout));
+            assert!(timeouts.poll_expiry(timeout));
             drawn.insert(timeout);
         }
         assert!(drawn.len() > 10);
@@ -159,9 +159,9 @@ mod tests {
         let mut timeouts = ElectionTimeouts::new(25, 7);
         let mut drawn = Vec::new();
         for _ in 0..1000 {
-            assert!(!timeouts.has_expired(timeouts.timeout - 1));
+            assert!(!timeouts.poll_expiry(timeouts.timeout - 1));
             drawn.push(timeouts.timeout);
-            assert!(timeouts.has_expired(timeouts.timeout));
+            assert!(timeouts.poll_expiry(timeouts.timeout));
         }
         assert_eq!(drawn.iter().min(), Some(&25));
         assert_eq!(drawn.iter().max(), Some(&49));

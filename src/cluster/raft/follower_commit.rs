@@ -25,8 +25,8 @@ pub(super) struct Announcements {
     /// The context of each request for a read index, with the last announcement before it. They are kept
     /// until that is committed.
     read_requests: Vec<(Vec<u8>, u64)>,
-    own_answers: Vec<ReadState>,
-    answers: Vec<Message>,
+    local_read_states: Vec<ReadState>,
+    read_responses: Vec<Message>,
     rules: Rules,
 }
 
@@ -37,17 +37,17 @@ impl RaftNode {
     }
 
     /// Returns the last durable entry of this leader, if it is new, and any other voter can commit it.
-    pub(crate) fn unannounced(&self) -> Option<LogPosition> {
+    pub(crate) fn position_to_announce(&self) -> Option<LogPosition> {
         let log = &self.raw.raft.raft_log;
         let durable = LogPosition { index: LogIndex(log.persisted), term: self.term() };
-        if !self.is_leader() || durable.index.0 <= log.committed.max(self.announced()) {
+        if !self.is_leader() || durable.index.0 <= log.committed.max(self.announced_index()) {
             return None;
         }
 
         let members = self.raw.store().conf_state();
-        let is_settled = !members.is_joint() && !self.has_pending_membership();
+        let is_stable = !members.is_joint() && !self.has_pending_membership();
         let has_own_term = log.term(log.persisted) == Ok(self.term().0);
-        (is_settled && has_own_term && members.voters.len() <= VOTERS_MAX).then_some(durable)
+        (is_stable && has_own_term && members.voters.len() <= VOTERS_MAX).then_some(durable)
     }
 
     /// Records that another voter may commit up to here from now on.
@@ -58,7 +58,10 @@ impl RaftNode {
 
     /// Handles the announcement of the leader.
     pub(crate) fn handle_stored(&mut self, durable: LogPosition) {
-        if durable.term == self.term() && !self.is_leader() && durable.index.0 > self.announced() {
+        if durable.term == self.term()
+            && !self.is_leader()
+            && durable.index.0 > self.announced_index()
+        {
             self.announcements.last = durable;
             self.announcements.is_own = false;
             self.commit_stored();
@@ -72,7 +75,7 @@ impl RaftNode {
 
     /// Commits what is on the disks of this follower and of its leader.
     pub(super) fn commit_stored(&mut self) {
-        let (Term(term), announced) = (self.term(), self.announced());
+        let (Term(term), announced) = (self.term(), self.announced_index());
         let Announcements { is_own, rules, .. } = self.announcements;
         let is_own = self.is_leader() || is_own && rules.hold(Rule::OwnStoredProvesNothing);
         let log = &mut self.raw.raft.raft_log;
@@ -100,7 +103,7 @@ impl RaftNode {
 
     /// Records a request for a read index that has reached this node.
     pub(super) fn record_read_request(&mut self, context: &[u8]) {
-        let announced = self.announced();
+        let announced = self.announced_index();
         let is_ahead = self.is_leader() && announced > self.committed().0;
         if is_ahead && self.announcements.rules.hold(Rule::ReadCoversStored) {
             self.announcements.read_requests.push((context.to_vec(), announced));
@@ -115,15 +118,15 @@ impl RaftNode {
             self.record_leader_commit(committed.0);
         }
 
-        let is_valid = self.is_leader() && self.announced() > 0;
-        let covered = committed.0.min(self.announced());
-        let Announcements { read_requests, own_answers, answers, rules, .. } =
+        let is_valid = self.is_leader() && self.announced_index() > 0;
+        let covered = committed.0.min(self.announced_index());
+        let Announcements { read_requests, local_read_states, read_responses, rules, .. } =
             &mut self.announcements;
         if !is_valid || !rules.hold(Rule::ReadCoversStored) {
             // The next leader gets the requests again.
             read_requests.clear();
-            own_answers.clear();
-            answers.clear();
+            local_read_states.clear();
+            read_responses.clear();
             return;
         }
 
@@ -132,21 +135,25 @@ impl RaftNode {
         let raft = &mut self.raw.raft;
 
         let new = raft.read_states.drain(..);
-        own_answers
+        local_read_states
             .extend(new.map(|it| ReadState { index: LogIndex(it.index), context: it.request_ctx }));
-        for ReadState { index, context } in own_answers.extract_if(.., |it| is_due(&it.context)) {
+        for ReadState { index, context } in
+            local_read_states.extract_if(.., |it| is_due(&it.context))
+        {
             raft.read_states
                 .push(raft::ReadState { index: index.0.max(covered), request_ctx: context });
         }
 
         let is_answer = |it: &mut Message| it.get_msg_type() == MessageType::MsgReadIndexResp;
-        answers.extend(raft.msgs.extract_if(.., is_answer));
-        for answer in answers.extract_if(.., |it| it.entries.iter().all(|it| is_due(&it.data))) {
+        read_responses.extend(raft.msgs.extract_if(.., is_answer));
+        for answer in
+            read_responses.extract_if(.., |it| it.entries.iter().all(|it| is_due(&it.data)))
+        {
             raft.msgs.push(Message { index: answer.index.max(covered), ..answer });
         }
     }
 
-    fn announced(&self) -> u64 {
+    fn announced_index(&self) -> u64 {
         let LogPosition { index, term } = self.announcements.last;
         if term == self.term() { index.0 } else { 0 }
     }

@@ -173,7 +173,7 @@ impl RaftNode {
         }
 
         let may_stand = !self.is_leader() && self.log_is_durable();
-        if may_stand && self.timeouts.has_expired(raft.election_elapsed) {
+        if may_stand && self.timeouts.poll_expiry(raft.election_elapsed) {
             self.raw.raft.election_elapsed = 0;
             self.campaign();
         }
@@ -274,7 +274,7 @@ impl RaftNode {
         if message.get_msg_type() == MessageType::MsgTimeoutNow && !self.log_is_durable() {
             return Ok(());
         }
-        if self.outranks(&message) {
+        if self.drop_pre_vote(&message) {
             self.campaign_soon();
             return Ok(());
         }

@@ -16,7 +16,7 @@ pub(super) struct Witnesses {
     /// True if this node does not stand for election.
     pub(super) abstains: bool,
     /// The number of pre-votes that were ignored since this node has last known a leader.
-    ignored: u32,
+    ignored_pre_votes: u32,
 }
 
 impl RaftNode {
@@ -27,19 +27,19 @@ impl RaftNode {
         }
         (self.witnesses.others, self.witnesses.abstains) = (witnesses, abstains);
         if self.leader().is_some() {
-            self.witnesses.ignored = 0;
+            self.witnesses.ignored_pre_votes = 0;
         }
     }
 
     /// Returns whether the message is the pre-vote of a witness whose entries this node has, too.
-    pub(super) fn outranks(&mut self, message: &Message) -> bool {
+    pub(super) fn drop_pre_vote(&mut self, message: &Message) -> bool {
         let log = &self.raw.raft.raft_log;
-        let outranks = message.get_msg_type() == MessageType::MsgRequestPreVote
+        let must_drop = message.get_msg_type() == MessageType::MsgRequestPreVote
             && self.witnesses.others.contains(&Incarnation(message.from))
-            && self.witnesses.ignored < IGNORED_PRE_VOTES_MAX
+            && self.witnesses.ignored_pre_votes < IGNORED_PRE_VOTES_MAX
             && self.leader().is_none()
             && (log.last_term(), log.last_index()) >= (message.log_term, message.index);
-        self.witnesses.ignored += u32::from(outranks);
-        outranks
+        self.witnesses.ignored_pre_votes += u32::from(must_drop);
+        must_drop
     }
 }

@@ -1,7 +1,7 @@
 //! Log entries. Everything that must last longer than a request is in one of them.
 
 use super::candidate::step::CandidateStep;
-use super::candidate::{CandidateAtRaise, CandidateUpdate};
+use super::candidate::{CandidateAtUpgrade, CandidateUpdate};
 use super::limits::LONG_UNDO_BYTES;
 use super::state::participants::RegisteredParticipant;
 use super::state::validators::ValidatorChange;
@@ -123,7 +123,7 @@ pub enum Body {
         level: FeatureLevel,
         /// Follows the header of the entry, so that an earlier program can still read the new level.
         #[serde(skip)]
-        candidate: CandidateAtRaise,
+        candidate: CandidateAtUpgrade,
     },
     /// A change of the members' records. This entry is the context of a Raft configuration change.
     Membership {
@@ -338,7 +338,7 @@ impl Author {
     /// Returns whether the author may change running despite the locks of sessions and a pending
     /// confirmed commit. A rollback ends a confirmed commit (RFC 6241, 8.4.1). The initial
     /// configuration is only written to an empty datastore.
-    pub(crate) fn passes_locks(self) -> bool {
+    pub(crate) fn bypasses_locks(self) -> bool {
         matches!(self, Self::Agent(AgentTask::Rollback | AgentTask::InitialConfiguration))
     }
 }
@@ -476,7 +476,7 @@ impl Entry {
         {
             postcard::to_extend(&data.local, &mut bytes).map_err(|error| failed(&error))?;
         } else if let Body::Level { candidate, .. } = &self.body
-            && *candidate != CandidateAtRaise::default()
+            && *candidate != CandidateAtUpgrade::default()
         {
             postcard::to_extend(candidate, &mut bytes).map_err(|error| failed(&error))?;
         }

@@ -16,13 +16,13 @@ pub struct RequiredValidators {
 }
 
 /// Returns a starting application, with its member, for which no other copy has given a verdict.
-pub(crate) fn find_without_stand_in<'a>(
+pub(crate) fn find_without_substitute<'a>(
     required_by_member: &'a BTreeMap<Incarnation, RequiredValidators>,
     state: &State,
 ) -> Option<(Incarnation, &'a str)> {
     for (member, required) in required_by_member {
         for name in &required.starting {
-            let has_validated = stand_ins(state, *member, name)
+            let has_validated = substitutes(state, *member, name)
                 .filter_map(|other| required_by_member.get(&other.incarnation))
                 .any(|other| other.consulted.contains(name));
             if !has_validated {
@@ -34,7 +34,7 @@ pub(crate) fn find_without_stand_in<'a>(
 }
 
 /// Returns the other members that require an application for all paths for which `member` does.
-pub(crate) fn stand_ins<'a>(
+pub(crate) fn substitutes<'a>(
     state: &'a State,
     member: Incarnation,
     application: &'a str,
@@ -50,8 +50,9 @@ pub(crate) fn stand_ins<'a>(
 
 fn required_paths<'a>(member: &'a Member, application: &str) -> Option<&'a [String]> {
     let mut records = member.participants.iter();
-    let record = records
-        .find(|record| record.kind == ParticipantKind::Requirement && record.name == application)?;
+    let record = records.find(|record| {
+        record.kind == ParticipantKind::RequiredApplication && record.name == application
+    })?;
     Some(&record.paths)
 }
 
@@ -67,7 +68,7 @@ fn covers(paths: &[String], needed: &[String]) -> bool {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_stand_in_needs_all_paths_of_the_starting_member() {
+    fn a_substitute_needs_all_paths_of_the_starting_member() {
         let list = |text: &str| Vec::from_iter(text.split_whitespace().map(str::to_owned));
         for (paths, needed, expected) in [
             ("", "", true),

@@ -83,9 +83,13 @@ pub fn encode(
         members: state.members.clone(),
         locks: state.locks.clone(),
         confirmed,
-        outcomes: state.outcomes.sorted(),
+        committed_txs: state.committed_txs.sorted(),
         applied_requests: state.applied_requests.iter().copied().collect(),
-        kept: state.kept_revisions.info().map(|kept| (kept.revision, kept.cost)).collect(),
+        kept_revisions: state
+            .kept_revisions
+            .info()
+            .map(|kept| (kept.revision, kept.cost))
+            .collect(),
         history: state.history.iter().cloned().collect(),
         idempotency_keys: state.idempotency_keys.to_parts(),
         time: state.time,
@@ -324,12 +328,12 @@ impl<'a> SnapshotDecoder<'a> {
             schema_id: header.schema_id,
             previous_schema: self.previous_schema,
             revision: header.revision,
-            memory_bound: running.bytes_not_shared_with(&Running::default(), usize::MAX),
+            memory_estimate: running.bytes_not_shared_with(&Running::default(), usize::MAX),
             running,
             members: header.members,
             locks: header.locks,
             confirmed,
-            outcomes: header.outcomes.into_iter().collect(),
+            committed_txs: header.committed_txs.into_iter().collect(),
             applied_requests: header.applied_requests.into_iter().collect(),
             kept_revisions: self.kept_revisions.ok_or_else(short)?.finish(),
             history: header.history.into_iter().collect(),
@@ -473,7 +477,8 @@ impl<'a> SnapshotDecoder<'a> {
             Part::Diff(bytes) => self.read_difference(bytes)?,
         }
 
-        let has_revisions = self.header.as_ref().is_some_and(|header| !header.kept.is_empty());
+        let has_revisions =
+            self.header.as_ref().is_some_and(|header| !header.kept_revisions.is_empty());
         if !self.expects_rollback_diff() && !has_revisions {
             return Ok(Expected::End);
         }
@@ -494,8 +499,11 @@ impl<'a> SnapshotDecoder<'a> {
             return Ok(());
         }
 
-        let revision =
-            self.header.as_mut().and_then(|header| header.kept.pop()).ok_or_else(misplaced)?;
+        let revision = self
+            .header
+            .as_mut()
+            .and_then(|header| header.kept_revisions.pop())
+            .ok_or_else(misplaced)?;
         let local = self.local.kept.remove(&revision.0).unwrap_or_default();
         let kept = self.kept_revisions.as_mut().ok_or_else(misplaced)?;
         kept.add_or_spill(revision, ReverseDiff::new(bytes, local), self.schema).map_err(error)

@@ -434,7 +434,7 @@ fn an_open_transaction_takes_effect_once_even_if_the_history_has_forgotten_it() 
         decision.request.lowest_open = open;
         log.done(decide(decision));
     }
-    assert!(!log.state.outcomes.contains_key(&first.request.txid));
+    assert!(!log.state.committed_txs.contains_key(&first.request.txid));
     let mut again = log.decision(None, "top=first", None);
     again.request.txid = first.request.txid;
     again.request.lowest_open = open;
@@ -596,7 +596,7 @@ fn the_history_and_its_outcomes_are_bounded() {
         log.done(unlock);
     }
     let state = &log.state;
-    assert_eq!((state.history.len(), state.outcomes.len()), (HISTORY_MAX, HISTORY_MAX));
+    assert_eq!((state.history.len(), state.committed_txs.len()), (HISTORY_MAX, HISTORY_MAX));
     let numbers: Vec<usize> =
         state.history.iter().map(|line| line.number.try_into().unwrap()).collect();
     assert_eq!(numbers, (21..=HISTORY_MAX + 20).collect::<Vec<_>>());

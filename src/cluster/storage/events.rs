@@ -33,7 +33,7 @@ pub struct EventLog {
     owner: u64,
     bytes_max: u64,
     /// The bytes that are used in the newest segment.
-    used: u64,
+    used_bytes: u64,
     next: u64,
     latest: EventTime,
     /// The records directly before `next` that are not written yet.
@@ -107,7 +107,7 @@ impl EventLog {
             owner,
             unwritten: VecDeque::new(),
             bytes_max: EVENT_LOG_BYTES_MAX.min(total_bytes / EVENT_LOG_PART),
-            used,
+            used_bytes: used,
             next: last.as_ref().map_or(0, |last| last.number.saturating_add(1)),
             latest: last.as_ref().map(|it| it.time.max(it.latest_before)).unwrap_or_default(),
         };
@@ -165,7 +165,7 @@ impl EventLog {
     fn write_all(&mut self) -> Result<(), DiskError> {
         while let Some(first) = self.unwritten.front() {
             let cipher = self.files.disk.cipher();
-            let mut end = self.used;
+            let mut end = self.used_bytes;
             let segment = self.files.segments.last();
             let fits = |record: &&EventRecord| {
                 end = end.saturating_add(record.stored_length(cipher));
@@ -178,8 +178,8 @@ impl EventLog {
             }
             match segment.filter(|_| count > 0) {
                 Some(segment) => {
-                    self.files.disk.write(&segment.file, self.used, &bytes)?;
-                    self.used = self.used.saturating_add(u64_of(bytes.len()));
+                    self.files.disk.write(&segment.file, self.used_bytes, &bytes)?;
+                    self.used_bytes = self.used_bytes.saturating_add(u64_of(bytes.len()));
                     self.unwritten.drain(..count);
                 }
                 None => self.begin_segment(&first.clone())?,
@@ -210,7 +210,7 @@ impl EventLog {
         disk.create(&file, size)?;
         let (first, latest_before) = (first.number, first.latest_before);
         segments.push(EventSegment { file, size, first, latest_before });
-        self.used = 0;
+        self.used_bytes = 0;
         disk.sync_directory()
     }
 }

@@ -123,7 +123,7 @@ pub fn recover(disk: Arc<dyn Disk>, options: LogOptions) -> Result<Recovered, Re
     check_complete(&files, &scan, &raft, committed)?;
 
     remove_unfinished(&*disk)?;
-    for number in &scan.superfluous {
+    for number in &scan.obsolete_segments {
         disk.remove(&segment_file(*number))?;
     }
     let cut = Reserve::release_if_needed(&*disk, || scan.repair(&*disk))?;
@@ -213,7 +213,7 @@ pub fn erase(disk: &dyn Disk) -> Result<(), DiskError> {
 struct LogScan {
     segments: VecDeque<Segment>,
     /// Old segments that are no longer needed. Their deletion was interrupted.
-    superfluous: Vec<u64>,
+    obsolete_segments: Vec<u64>,
     /// The position before the first entry.
     base: LogPosition,
     /// True if `base` comes from the header of the oldest segment. Then the log may also replace
@@ -238,7 +238,7 @@ impl LogScan {
         let needed = contiguous_end(&numbers);
         let mut scan = LogScan { sequence: 1, ..LogScan::default() };
         let superfluous = numbers.len().saturating_sub(needed.len());
-        scan.superfluous = numbers.iter().copied().take(superfluous).collect();
+        scan.obsolete_segments = numbers.iter().copied().take(superfluous).collect();
         let mut segment = needed.first().map(|number| read_segment(disk, *number)).transpose()?;
         let mut later = needed.iter().skip(1);
         while let Some((head, bytes)) = segment {

@@ -89,7 +89,7 @@ impl Reserve {
     }
 
     /// Returns whether there is space for `bytes`. Releases the reserve if they only fit without it.
-    pub fn make_room(disk: &dyn Disk, bytes: u64) -> Result<bool, DiskError> {
+    pub fn ensure_space(disk: &dyn Disk, bytes: u64) -> Result<bool, DiskError> {
         let free = disk.free_bytes()?;
         let has_room = free.saturating_add(Self::allocated_bytes(disk)?) >= bytes;
         if has_room && free < bytes {

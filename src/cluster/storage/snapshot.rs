@@ -68,12 +68,12 @@ pub struct SnapshotWriter {
     disk: Arc<dyn Disk>,
     meta: SnapshotMeta,
     offset: u64,
-    synced: u64,
+    synced_offset: u64,
     chunks: u64,
     bytes: u64,
     /// Short parts wait here if there is a key, because each encrypted chunk takes extra space.
     collected: Vec<u8>,
-    finished: bool,
+    is_finished: bool,
 }
 
 impl SnapshotWriter {
@@ -86,11 +86,11 @@ impl SnapshotWriter {
             disk,
             meta,
             offset: 0,
-            synced: 0,
+            synced_offset: 0,
             chunks: 0,
             bytes: 0,
             collected: Vec::new(),
-            finished: false,
+            is_finished: false,
         };
         // Postcard only fails for sequences of unknown length, and there are none here.
         let meta = postcard::to_vec(&writer.meta).unwrap_or_default();
@@ -132,9 +132,9 @@ impl SnapshotWriter {
             self.chunks = self.chunks.saturating_add(1);
             self.bytes = self.bytes.saturating_add(u64_of(chunk.len()));
         }
-        if self.offset.saturating_sub(self.synced) >= SYNC_BYTES {
+        if self.offset.saturating_sub(self.synced_offset) >= SYNC_BYTES {
             self.disk.sync(&self.temporary())?;
-            self.synced = self.offset;
+            self.synced_offset = self.offset;
         }
         Ok(())
     }
@@ -147,7 +147,7 @@ impl SnapshotWriter {
         self.put(&end)?;
         self.disk.sync(&temporary)?;
         self.disk.rename(&temporary, &file)?;
-        self.finished = true;
+        self.is_finished = true;
         self.disk.sync_directory()?;
         Ok(self.meta.clone())
     }
@@ -165,7 +165,7 @@ impl SnapshotWriter {
 
 impl Drop for SnapshotWriter {
     fn drop(&mut self) {
-        if !self.finished {
+        if !self.is_finished {
             // If this fails, the next start removes the file.
             self.disk.remove(&self.temporary()).unwrap_or_default();
         }
@@ -211,7 +211,7 @@ struct ReadPosition {
     offset: u64,
     chunks: u64,
     bytes: u64,
-    ended: bool,
+    has_ended: bool,
 }
 
 impl ReadPosition {
@@ -222,7 +222,7 @@ impl ReadPosition {
         let file = snapshot_file(index);
         let size = disk.size(&file)?;
         let mut position =
-            ReadPosition { index, file, size, offset: 0, chunks: 0, bytes: 0, ended: false };
+            ReadPosition { index, file, size, offset: 0, chunks: 0, bytes: 0, has_ended: false };
         if position.take(disk, MAGIC.len())? != MAGIC {
             return Err(position.corrupt("it is not a snapshot"));
         }
@@ -240,7 +240,7 @@ impl ReadPosition {
     }
 
     fn next(&mut self, disk: &dyn Disk) -> Result<Option<Vec<u8>>, SnapshotFileError> {
-        if self.ended {
+        if self.has_ended {
             return Ok(None);
         }
         let (length, crc) = self.take_header(disk)?;
@@ -253,7 +253,7 @@ impl ReadPosition {
             let is_end = expected.get(4..8) == Some(&crc.to_le_bytes())
                 && expected.get(CHUNK_HEADER_BYTES..) == Some(&rest)
                 && self.offset == self.size;
-            self.ended = is_end;
+            self.has_ended = is_end;
             return if is_end { Ok(None) } else { Err(self.corrupt("its end is not valid")) };
         }
         let chunk = self.take(disk, length)?;

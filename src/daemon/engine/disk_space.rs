@@ -112,7 +112,7 @@ impl Usage {
             change,
             removal,
             entry: self.entry_bytes(space, self.returning),
-            is_short: false,
+            is_lagging: false,
         }
     }
 

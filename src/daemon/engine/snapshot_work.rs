@@ -53,7 +53,7 @@ impl Engine {
             None => {}
         }
         self.free_deleted_space()?;
-        let is_sending = !self.peers.sent_snapshots().is_empty();
+        let is_sending = !self.peers.snapshots_being_sent().is_empty();
         let (log_bytes, applied) = (self.log.bytes(), self.agent.applied());
         let is_due = self.schedule.is_due(clock::now(), log_bytes, applied, is_sending);
         if is_due && self.agent.has_valid_data() {
@@ -92,7 +92,7 @@ impl Engine {
         self.in_background(move || {
             let _permit = permit;
             events.make_durable();
-            memory::yield_to_requests(state.kept_revisions.largest_bytes());
+            memory::enable_memory_wait(state.kept_revisions.largest_bytes());
             match snapshots::write(&disk, meta.clone(), state, space, &schema) {
                 Ok(bytes) => SnapshotOutcome::Taken(meta, bytes),
                 // The full disk has been reported already.
@@ -235,7 +235,7 @@ impl Engine {
     /// member offers only the newest.
     pub(super) fn mark_obsolete_snapshots(&mut self) -> Result<(), EngineError> {
         let older = snapshots_before(&*self.disk, self.agent.snapshot_index())?;
-        self.schedule.older_exist(older, &self.peers.sent_snapshots());
+        self.schedule.older_exist(older, &self.peers.snapshots_being_sent());
         Ok(())
     }
 }

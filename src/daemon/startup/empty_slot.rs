@@ -114,7 +114,7 @@ impl InitSocket {
                 found = Box::pin(search.run(explain)) => return Ok((found?, None)),
             };
 
-            match Box::pin(search.confirm_alone()).await {
+            match Box::pin(search.ensure_partner_absent()).await {
                 Ok(found) => return Ok((found, Some(command))),
                 Err(why) => command.reply(Err(failure(format!("{why:#}")))).await,
             }

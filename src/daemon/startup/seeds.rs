@@ -13,7 +13,7 @@ use crate::peer::discovery::search::{ClusterSearch, NO_OWN_SEED, SearchResult};
 use crate::peer::discovery::seeds::{ClusterSecret, TokenRequest, remind_seeds};
 use crate::peer::join::Joined;
 use crate::peer::join::capacity::MemoryCapacity;
-use crate::peer::security::authority::{self, Credentials, MemberProof};
+use crate::peer::security::authority::{self, Credentials, KeyOrCertificate};
 use crate::runtime::clock;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::tasks::boxed;
@@ -157,7 +157,7 @@ pub(super) fn join(
     let mut pause_ms = PAUSE_MS.0;
     let outcome = loop {
         let (found, init) = waiting.search(setup.runtime, &search)?;
-        replace_file(disk, FILE, found.own.as_deref().unwrap_or_default().as_bytes())?;
+        replace_file(disk, FILE, found.own_seed.as_deref().unwrap_or_default().as_bytes())?;
         if *search.learner.borrow() != caller {
             caller.clone_from(&search.learner.borrow());
             replace_file(disk, CALLER_FILE, caller.as_deref().unwrap_or_default().as_bytes())?;
@@ -205,12 +205,12 @@ fn request_admission(
     ended: Option<Lineage>,
 ) -> Result<(Joined, JoinToken), String> {
     // It would take the free slot as a learner, which never fails over.
-    if setup.settings.cluster.is_pair() && found.own.is_none() {
+    if setup.settings.cluster.is_pair() && found.own_seed.is_none() {
         return Err(NO_OWN_SEED.to_owned());
     }
 
     let request_from = |member: &str| {
-        let token_request = token_request(setup, found.own.is_some());
+        let token_request = token_request(setup, found.own_seed.is_some());
         let token = setup.runtime.block_on(token_of(member, secret, token_request, ended))?;
         anyhow::Ok((setup.request_membership(member, token, Duration::ZERO)?, token))
     };
@@ -343,7 +343,7 @@ pub(super) fn find_own_entry(setup: &MembershipSetup<'_>) -> anyhow::Result<()> 
 /// Returns the parameters for the agent. After `join`, only the founder has no certificate.
 pub(super) fn parameters(
     settings: &Settings,
-    proof: &MemberProof,
+    proof: &KeyOrCertificate,
     init: Option<&InitCommand>,
 ) -> anyhow::Result<SeedParameters> {
     let Some(seeds) = &settings.cluster.seeds else { return Ok(SeedParameters::default()) };
@@ -351,7 +351,7 @@ pub(super) fn parameters(
     let name = init.map_or(default_name, |init| init.name.as_str());
     let timing = Timing::new(settings.cluster.round_trip_ms);
     let authority =
-        matches!(proof, MemberProof::Key(_)).then(|| authority::create(name)).transpose()?;
+        matches!(proof, KeyOrCertificate::Key(_)).then(|| authority::create(name)).transpose()?;
     Ok(SeedParameters {
         count: seeds.addresses.len().try_into()?,
         learner_timeout_ms: Some(seeds.learner_timeout_s.saturating_mul(1000)).filter(|ms| *ms > 0),

@@ -23,7 +23,7 @@ use crate::daemon::recorder::RecordedAgent;
 use crate::daemon::recovery::takeover;
 use crate::daemon::snapshots;
 use crate::peer;
-use crate::peer::security::authority::{Credentials, MemberKey, MemberProof};
+use crate::peer::security::authority::{Credentials, KeyOrCertificate, MemberKey};
 use crate::peer::{LocalMember, PeerServer, PeerSettings};
 use crate::runtime::clock;
 use crate::runtime::files::lone_start;
@@ -266,13 +266,13 @@ pub(crate) fn start(
     };
     let agent = RecordedAgent::new(start, settings.record.as_deref())?;
     let (handle, peer_events, peers) = peer::open(PeerSettings {
-        own: local_member(&identity, schema, &address),
+        local: local_member(&identity, schema, &address),
         tree_seed: identity.tree_seed,
-        proof,
+        own_key: proof,
         socket,
         listen: settings.cluster.listen_or_default(),
         members,
-        contacts: settings.cluster.contacts.clone(),
+        fallbacks: settings.cluster.contacts.clone(),
         seeds: settings.cluster.seeds.iter().flat_map(|seeds| seeds.addresses.clone()).collect(),
         join_options: peer::join::JoinOptions {
             datastores: settings.datastores.to_string(),
@@ -350,7 +350,10 @@ fn event_writer(
 }
 
 /// Returns the proof of identity for other members.
-fn proof(credentials: Option<Credentials>, settings: &Settings) -> anyhow::Result<MemberProof> {
+fn proof(
+    credentials: Option<Credentials>,
+    settings: &Settings,
+) -> anyhow::Result<KeyOrCertificate> {
     if credentials.is_some() && settings.cluster.listen.is_none() {
         tracing::warn!(
             "this node is a member of a cluster, but its configuration has no address to listen \
@@ -360,8 +363,8 @@ fn proof(credentials: Option<Credentials>, settings: &Settings) -> anyhow::Resul
         );
     }
     Ok(match credentials {
-        Some(credentials) => MemberProof::Certified(credentials),
-        None => MemberProof::Key(Box::new(MemberKey::generate()?)),
+        Some(credentials) => KeyOrCertificate::Certified(credentials),
+        None => KeyOrCertificate::Key(Box::new(MemberKey::generate()?)),
     })
 }
 

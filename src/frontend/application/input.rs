@@ -46,7 +46,7 @@ impl MessageReader {
         loop {
             let bytes = tokio::select! {
                 biased;
-                () = self.memory.refused() => {
+                () = self.memory.wait_until_refused() => {
                     return Err("there is too little memory for unfinished messages".to_owned().into());
                 }
                 bytes = self.reader.fill_buf() => bytes.unwrap_or_default(),

@@ -5,7 +5,7 @@ use super::sessions::SessionLease;
 use crate::limits::HTTP_BODY_RATE_MIN;
 use crate::runtime::clock;
 use crate::runtime::memory::unless_stalled;
-use crate::runtime::memory::{SHORTAGE, is_frugal};
+use crate::runtime::memory::{SHORTAGE, has_small_budget};
 use crate::runtime::network::admission::MemoryAccount;
 use crate::runtime::tasks::spawn;
 use crate::service::ClientSession;
@@ -193,7 +193,7 @@ pub(super) async fn receive_if(
         let next = timeout(frame_timeout(bytes.len(), elapsed()), next_frame(body));
         let received = tokio::select! {
             biased;
-            () = memory.refused() => return Err(memory_refusal(memory)),
+            () = memory.wait_until_refused() => return Err(memory_refusal(memory)),
             received = next => received,
         };
         let frame = match received {
@@ -249,6 +249,6 @@ fn too_big(bytes_max: usize) -> HttpError {
     } else {
         format!("{} KiB", bytes_max >> 10)
     };
-    let remedy = if is_frugal() { ": divide the change, or raise memory-mib" } else { "" };
+    let remedy = if has_small_budget() { ": divide the change, or raise memory-mib" } else { "" };
     HttpError::new(ErrorTag::TooBig, format!("a body can have {size}{remedy}"))
 }

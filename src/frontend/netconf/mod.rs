@@ -419,7 +419,7 @@ impl NetconfConnection<'_> {
             }
         };
         let read = tokio::select! {
-            () = self.memory.refused() => return Ok(InputOutcome::Refused),
+            () = self.memory.wait_until_refused() => return Ok(InputOutcome::Refused),
             read = reading => read??,
             outcome = events => return Ok(outcome),
             () = shutdown.requested() => return Err(SessionEndReason::Shutdown),

@@ -505,7 +505,7 @@ async fn a_request_takes_memory_until_the_agent_has_answered() {
     let mut other = admission.account(Owner::Administrator("other".into()));
     for (reply, is_refused) in [(Some(reply), true), (None, false)] {
         other.set_usage(BYTES, false);
-        assert_eq!(timeout(Duration::ZERO, other.refused()).await.is_ok(), is_refused);
+        assert_eq!(timeout(Duration::ZERO, other.wait_until_refused()).await.is_ok(), is_refused);
         other.set_usage(0, false);
         drop(reply);
     }

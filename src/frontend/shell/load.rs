@@ -52,7 +52,7 @@ impl ShellSession<'_> {
         let is_refused_anyway = length > memory::shares().received();
 
         // Other users must not hold up snapshots.
-        let may_wait = memory::is_frugal() && self.session.client().admin;
+        let may_wait = memory::has_small_budget() && self.session.client().admin;
         if !may_wait || !is_large || is_refused_anyway {
             return None;
         }

@@ -31,7 +31,7 @@ impl AddressCache {
 
     /// Returns where the member that advertises this address was last seen.
     pub(in crate::peer) fn get(&self, advertised: &str) -> Option<SocketAddr> {
-        self.0.borrow().iter().find(|(name, _)| name == advertised).map(|(_, seen)| *seen)
+        self.0.borrow().iter().find(|(name, _)| name == advertised).map(|(_, address)| *address)
     }
 
     /// Records the other end of a connection on which `member` has proved its key, and sent `list`.
@@ -39,14 +39,14 @@ impl AddressCache {
         &self,
         member: Incarnation,
         list: &MemberList,
-        mut seen: SocketAddr,
+        mut address: SocketAddr,
     ) {
         let own = list.members.iter().find(|listed| listed.incarnation == member);
         let Some(advertised) = own.map(|own| &own.address) else { return };
         let Some(port) = port_of_name(advertised) else { return };
-        seen.set_ip(seen.ip().to_canonical());
-        seen.set_port(port);
-        if self.get(advertised) == Some(seen) {
+        address.set_ip(address.ip().to_canonical());
+        address.set_port(port);
+        if self.get(advertised) == Some(address) {
             return;
         }
 
@@ -57,7 +57,7 @@ impl AddressCache {
                     |name: &String| list.members.iter().all(|listed| listed.address != *name);
                 all.remove(all.iter().position(|(name, _)| is_obsolete(name)).unwrap_or(0));
             }
-            all.push((advertised.clone(), seen));
+            all.push((advertised.clone(), address));
         });
     }
 

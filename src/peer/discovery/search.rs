@@ -9,7 +9,7 @@ use crate::runtime::network::connection;
 use crate::runtime::random;
 use crate::runtime::tasks::{boxed, spawn};
 use anyhow::{Context, bail};
-use quorate_cluster::replication::lineage::founding::{Founding, SeedState};
+use quorate_cluster::replication::lineage::founding::{FoundingCheck, SeedState};
 use quorate_cluster::rules::Rules;
 use quorate_model::base::ids::{ClusterId, Incarnation, Lineage};
 use quorate_model::base::limits::PEER_UNAUTHENTICATED_MAX;
@@ -55,7 +55,7 @@ pub(crate) struct ClusterSearch<'a> {
 /// The result of a search.
 pub(crate) struct SearchResult {
     /// The seed address that leads to this node.
-    pub(crate) own: Option<String>,
+    pub(crate) own_seed: Option<String>,
     /// The seeds that are members, and a learner that has connected. If empty, this node founds the cluster.
     pub(crate) members: Vec<String>,
 }
@@ -98,14 +98,14 @@ impl ClusterSearch<'_> {
     ///
     /// # Errors
     /// If a new cluster on this node might be a second one.
-    pub(crate) async fn confirm_alone(&self) -> anyhow::Result<SearchResult> {
+    pub(crate) async fn ensure_partner_absent(&self) -> anyhow::Result<SearchResult> {
         let round = self.one_round().await?;
         let is_silent = |state: &SeedState| matches!(state, SeedState::Own | SeedState::Unknown);
         anyhow::ensure!(
             round.states.iter().all(is_silent) && !self.knows_cluster(),
             "the other card runs, so this card joins it by itself"
         );
-        anyhow::ensure!(round.found.own.is_some(), NO_OWN_SEED);
+        anyhow::ensure!(round.found.own_seed.is_some(), NO_OWN_SEED);
         Ok(round.found)
     }
 
@@ -114,7 +114,7 @@ impl ClusterSearch<'_> {
     /// # Errors
     /// If the node cannot listen.
     pub(crate) async fn own_seed(&self) -> anyhow::Result<Option<String>> {
-        Ok(self.one_round().await?.found.own)
+        Ok(self.one_round().await?.found.own_seed)
     }
 
     async fn one_round(&self) -> anyhow::Result<PollRound> {
@@ -149,7 +149,7 @@ impl ClusterSearch<'_> {
         search_id: u64,
         mut report: impl FnMut(String),
     ) -> SearchResult {
-        let mut founding = Founding::default();
+        let mut founding = FoundingCheck::default();
         let began = Instant::now();
         loop {
             let PollRound { states: round, mut reasons, found } = self.poll_seeds(search_id).await;
@@ -196,7 +196,7 @@ impl ClusterSearch<'_> {
             all.filter(move |(_, state)| **state == expected).map(|(seed, _)| seed.clone())
         };
         let found = SearchResult {
-            own: with(SeedState::Own).next(),
+            own_seed: with(SeedState::Own).next(),
             members: with(SeedState::Member).chain(self.learner.borrow().clone()).collect(),
         };
         PollRound { states, reasons, found }
@@ -206,14 +206,16 @@ impl ClusterSearch<'_> {
         &self,
         seed: &str,
         reply: anyhow::Result<SeedReply>,
-        own: u64,
+        own_search_id: u64,
     ) -> anyhow::Result<SeedState> {
         // The name of this node may not resolve yet, or may lead here only from outside.
         if reply.is_err() && seed.eq_ignore_ascii_case(self.address) {
             return Ok(SeedState::Own);
         }
         match reply? {
-            SeedReply::Searching { search_id, .. } if search_id == own => Ok(SeedState::Own),
+            SeedReply::Searching { search_id, .. } if search_id == own_search_id => {
+                Ok(SeedState::Own)
+            }
             SeedReply::Searching { seeds, .. } if seeds != self.seeds => {
                 bail!("it has other seeds, or another order")
             }

@@ -164,25 +164,25 @@ pub(crate) async fn remind_seeds(
 ) {
     let mut reminders = JoinSet::new();
     let connected = watch::Sender::new(Vec::new());
-    let mut called = Vec::new();
+    let mut reminded_nodes = Vec::new();
     loop {
         let state = Arc::clone(&agent.view().cluster);
         let members = state.members.iter().filter(|member| member.connected);
         connected.send_replace(members.map(|member| member.address.clone()).collect());
         let own_address = address_for_seeds(&state, &seeds);
-        let to_call =
-            if own_address.is_some() { nodes_to_call(&state, &seeds) } else { Vec::new() };
+        let to_remind =
+            if own_address.is_some() { nodes_to_remind(&state, &seeds) } else { Vec::new() };
         drop(state);
 
         // A reminder must not be cancelled while it is needed, because a slow one would never arrive.
-        if to_call != called {
+        if to_remind != reminded_nodes {
             reminders.shutdown().await;
             let address = own_address.unwrap_or_default();
-            for node in &to_call {
+            for node in &to_remind {
                 let reminder = remind(node.clone(), secret, address.clone(), connected.subscribe());
                 reminders.spawn(boxed(reminder));
             }
-            called = to_call;
+            reminded_nodes = to_remind;
         }
 
         // Only a new view can change the answer.
@@ -208,7 +208,7 @@ async fn remind(
 
 /// Returns the nodes to remind. After a flip, the seeds may be switched off, so a voter that has
 /// lost its disk must be reminded, too (PROTOCOL G7).
-fn nodes_to_call(state: &ClusterState, seeds: &[String]) -> Vec<String> {
+fn nodes_to_remind(state: &ClusterState, seeds: &[String]) -> Vec<String> {
     let voters = state.members.iter().filter(|member| member.voter && state.voting_site.is_some());
     let others = voters.map(|member| &member.address).filter(|address| !seeds.contains(address));
     seeds.iter().chain(others).cloned().collect()
@@ -248,7 +248,7 @@ pub(in crate::peer) async fn answer_request<F: Future<Output = SeedReply>>(
 pub(in crate::peer) async fn serve(
     stream: TlsStream<TcpStream>,
     context: JoinContext<'_>,
-    shared: &PeerContext,
+    ctx: &PeerContext,
 ) {
     let context = &context;
     let reply = |request| async move {
@@ -256,10 +256,10 @@ pub(in crate::peer) async fn serve(
             SeedRequest::Token(token_request) => token_request,
             SeedRequest::State | SeedRequest::Reminder(_) => return SeedReply::Member,
             SeedRequest::Removal(lineage, member) => {
-                let is_removed = lineage == shared.own.name.lineage
-                    && shared.roster.status(member) == MemberStatus::Removed;
+                let is_removed = lineage == ctx.local.name.lineage
+                    && ctx.roster.status(member) == MemberStatus::Removed;
                 // The requester would stop serving its data, which may be the last copy.
-                let can_admit = shared.agent.view().cluster.leader.is_some();
+                let can_admit = ctx.agent.view().cluster.leader.is_some();
                 return if is_removed && can_admit {
                     SeedReply::Removed
                 } else {
@@ -268,19 +268,19 @@ pub(in crate::peer) async fn serve(
             }
             SeedRequest::CompareSides(requester) => {
                 return SeedReply::CompareSides(foreign_cluster::answer_comparison(
-                    shared, &requester,
+                    ctx, &requester,
                 ));
             }
             SeedRequest::Lineage(requester) => {
-                let own = shared.own.name.lineage;
+                let own = ctx.local.name.lineage;
                 if let Some(requester) = requester.filter(|requester| requester.lineage != own) {
-                    foreign_cluster::report_foreign(shared, &requester.address, None);
+                    foreign_cluster::report_foreign(ctx, &requester.address, None);
                 }
                 return SeedReply::Lineage(own);
             }
         };
         let name = sanitize_name(&token_request.node.name);
-        let token = issue_token(token_request, context, &shared.agent)
+        let token = issue_token(token_request, context, &ctx.agent)
             .await
             .inspect_err(|why| context.log_refusal(&name, why));
         token.map_or_else(SeedReply::Refused, SeedReply::Token)

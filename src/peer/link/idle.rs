@@ -39,21 +39,21 @@ impl IdleLinks {
 /// lags may disagree. That end still expects pings, so the idle end answers each one.
 #[derive(Debug, Default)]
 pub(in crate::peer) struct Pings {
-    prompt: Notify,
+    urgent: Notify,
     bulk: Notify,
 }
 
 impl Pings {
     /// Requests an answer on both connections, because a busy one carries no pings.
     pub(in crate::peer) fn record_ping(&self) {
-        self.prompt.notify_one();
+        self.urgent.notify_one();
         self.bulk.notify_one();
     }
 
     /// Waits until this connection must answer a ping.
     pub(in crate::peer) async fn wait_for_ping(&self, lane: Lane) {
         match lane {
-            Lane::Urgent => self.prompt.notified().await,
+            Lane::Urgent => self.urgent.notified().await,
             Lane::Bulk => self.bulk.notified().await,
         }
     }

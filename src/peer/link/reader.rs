@@ -82,12 +82,12 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
         from: Incarnation,
         pings: &Pings,
     ) -> Result<(PeerMessage, Option<LargeEntryPermit>), LaneError> {
-        let silence = Duration::from_millis(PEER_SILENCE_MS);
+        let read_timeout = Duration::from_millis(PEER_SILENCE_MS);
         loop {
             let announced = tokio::select! {
                 biased;
                 header = frame::read_header(&mut self.reader, Duration::MAX) => header?,
-                () = idle.wait_active_for(from, silence) => return Err(FrameError::ReadTimeout(silence).into()),
+                () = idle.wait_active_for(from, read_timeout) => return Err(FrameError::ReadTimeout(read_timeout).into()),
             };
             self.frame_received.notify_waiters();
             match announced {
@@ -101,7 +101,8 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
                         true,
                     );
                     let bytes =
-                        frame::read_body(&mut self.reader, length, self.limit, silence).await?;
+                        frame::read_body(&mut self.reader, length, self.limit, read_timeout)
+                            .await?;
                     self.attachment_bytes = 0;
                     self.sent_at = timestamp::read(&bytes);
                     let message = decode(bytes, std::mem::take(&mut self.attachments)).await?;
@@ -111,7 +112,8 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
                     self.count_attachment(length)?;
                     self.reserve_memory(length).await?;
                     self.memory.set_usage(self.attachment_bytes, true);
-                    let bytes = frame::read_body(&mut self.reader, length, length, silence).await?;
+                    let bytes =
+                        frame::read_body(&mut self.reader, length, length, read_timeout).await?;
                     self.attachments.push(EntryPayload::from(bytes));
                 }
             }

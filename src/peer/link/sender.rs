@@ -43,16 +43,15 @@ impl LaneSender {
 
     /// Sends messages immediately if possible, short ones in one write. Otherwise, adds them to the
     /// queue.
-    pub(in crate::peer) fn send(&self, parcels: Vec<EncodedMessage>) {
-        let bytes: usize = parcels.iter().map(|parcel| parcel.message.len()).sum();
-        let is_short =
-            bytes <= COPY_BYTES_MAX && parcels.iter().all(|it| it.attachments.is_empty());
-        let messages = parcels.iter().map(|parcel| &*parcel.message);
-        if parcels.is_empty() || is_short && self.writer_slot.try_write(&self.queue, messages) {
+    pub(in crate::peer) fn send(&self, batch: Vec<EncodedMessage>) {
+        let bytes: usize = batch.iter().map(|encoded| encoded.message.len()).sum();
+        let is_short = bytes <= COPY_BYTES_MAX && batch.iter().all(|it| it.attachments.is_empty());
+        let messages = batch.iter().map(|encoded| &*encoded.message);
+        if batch.is_empty() || is_short && self.writer_slot.try_write(&self.queue, messages) {
             return;
         }
-        for parcel in parcels {
-            if self.queue.push(parcel) == PushResult::Dropped {
+        for encoded in batch {
+            if self.queue.push(encoded) == PushResult::Dropped {
                 tracing::debug!("dropped a message, the queue is full or has the same log entry");
             }
         }

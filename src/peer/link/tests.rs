@@ -22,7 +22,7 @@ struct LinkEnd {
 
 fn start(streams: [DuplexStream; 2]) -> LinkEnd {
     let (sender, events) = mpsc::channel(100_000);
-    let sender = PeerEventSender { prompt: sender.clone(), bulk: sender };
+    let sender = PeerEventSender { urgent: sender.clone(), bulk: sender };
     let roster = Roster::new(MemberList { learners: vec![PEER], ..MemberList::default() });
     let links = Arc::new(Links::new(sender, Arc::new(roster)));
 
@@ -85,7 +85,7 @@ async fn only_the_leader_tells_a_learner_that_it_is_busy() {
 async fn refuses_next_process(end: &LinkEnd) -> bool {
     end.links.lock().insert(PEER, Arc::clone(&end.link));
     let boot = Boot { counter: 2, nonce: 2 };
-    end.links.is_clone(&LinkIdentity { boot, ..end.link.identity }).await
+    end.links.detect_clone(&LinkIdentity { boot, ..end.link.identity }).await
 }
 
 #[tokio::test(start_paused = true)]

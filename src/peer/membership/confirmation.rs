@@ -171,7 +171,7 @@ impl Links {
     /// confirmed.
     pub(in crate::peer) fn record_removal_report(&self, reported_by: Incarnation) -> bool {
         let log = self.roster.list();
-        let mut removals = self.removals();
+        let mut removals = self.removal_reports();
         removals.entry(reported_by).or_insert_with(Instant::now);
         removals.retain(|member, _| log.members.iter().any(|known| known.incarnation == *member));
         let since = removals.values().min().map_or(Duration::ZERO, Instant::elapsed);
@@ -189,22 +189,22 @@ impl Links {
 /// Returns whether the node at this address proves the secret and says that this node was removed,
 /// and no member disputes that in the waiting time. Most of the members that this node knows may have
 /// been replaced, and then they can never confirm it.
-pub(in crate::peer) async fn is_removal_proved(shared: &PeerContext, address: &str) -> bool {
-    if shared.links.is_removal_disputed() || query_removal(shared, address).await != Some(true) {
+pub(in crate::peer) async fn verify_removal(ctx: &PeerContext, address: &str) -> bool {
+    if ctx.links.is_removal_disputed() || query_removal(ctx, address).await != Some(true) {
         return false;
     }
 
     // The node may have just lost its majority, and not have noticed yet.
     sleep(CONFIRMATION_TIMEOUT).await;
-    !shared.links.is_removal_disputed() && query_removal(shared, address).await == Some(true)
+    !ctx.links.is_removal_disputed() && query_removal(ctx, address).await == Some(true)
 }
 
 /// Asks the node at this address whether this one was removed, and can be admitted again.
 /// Returns `None` without seeds, or without an answer.
-pub(in crate::peer) async fn query_removal(shared: &PeerContext, address: &str) -> Option<bool> {
-    let MemberName { lineage, incarnation, .. } = shared.own.name;
+pub(in crate::peer) async fn query_removal(ctx: &PeerContext, address: &str) -> Option<bool> {
+    let MemberName { lineage, incarnation, .. } = ctx.local.name;
     let request = SeedRequest::Removal(lineage, incarnation);
-    let reply = Box::pin(shared.join_options.secret?.query(address, request)).await.ok()?;
+    let reply = Box::pin(ctx.join_options.secret?.query(address, request)).await.ok()?;
     Some(matches!(reply, SeedReply::Removed))
 }
 
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn learners_that_were_away_do_not_keep_a_new_voter_out() {
+    fn disconnected_learners_do_not_block_a_new_voter() {
         let log = [2, 3, 4, 5, LEARNER, LEARNER + 1];
         let away = |learner| (learner, MemberList { next_incarnation: 1, ..list(5, &log) });
         let informed = |voter| (voter, list(9, &[1, 2, 3, LEARNER, LEARNER + 1]));

@@ -9,25 +9,25 @@ use tokio::time::Instant;
 
 /// For each member, the last process that ran on a clone of its disk.
 #[derive(Debug, Default)]
-pub(in crate::peer) struct DiskClones(Mutex<BTreeMap<Incarnation, ClonedProcess>>);
+pub(in crate::peer) struct DiskClones(Mutex<BTreeMap<Incarnation, SuspectedClone>>);
 
 /// A process that tried to connect while the member itself was connected.
 #[derive(Debug, Clone, Copy)]
-struct ClonedProcess {
+struct SuspectedClone {
     boot: Boot,
     /// The first and the last time at which both were seen.
-    first: Instant,
-    last: Instant,
+    first_seen: Instant,
+    last_seen: Instant,
 }
 
 impl DiskClones {
     /// Records that this process tried to connect while the member itself was connected.
     pub(in crate::peer) fn record(&self, member: Incarnation, boot: Boot) {
-        let last = Instant::now();
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let earlier = known.get(&member).filter(|process| process.boot == boot);
-        let first = earlier.map_or(last, |process| process.first);
-        known.insert(member, ClonedProcess { boot, first, last });
+        let last_seen = Instant::now();
+        let mut suspects = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let earlier = suspects.get(&member).filter(|process| process.boot == boot);
+        let first_seen = earlier.map_or(last_seen, |process| process.first_seen);
+        suspects.insert(member, SuspectedClone { boot, first_seen, last_seen });
     }
 
     /// Returns whether this process must be refused, although the member is not connected now. For
@@ -36,11 +36,12 @@ impl DiskClones {
     /// ends. A shorter overlap may come from a restart, because the last messages of a process can
     /// arrive after the start of the next one.
     pub(in crate::peer) fn is_refused(&self, member: Incarnation, boot: Boot) -> bool {
-        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&member).copied();
-        let refused = Duration::from_millis(PEER_CLONE_REFUSED_MS);
-        known.filter(|process| process.boot == boot).is_some_and(
-            |ClonedProcess { first, last, .. }| {
-                last.elapsed() < refused || last.duration_since(first) >= refused
+        let suspect = self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&member).copied();
+        let refusal_period = Duration::from_millis(PEER_CLONE_REFUSED_MS);
+        suspect.filter(|process| process.boot == boot).is_some_and(
+            |SuspectedClone { first_seen, last_seen, .. }| {
+                last_seen.elapsed() < refusal_period
+                    || last_seen.duration_since(first_seen) >= refusal_period
             },
         )
     }
@@ -55,18 +56,21 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn clone_that_overlapped_with_the_member_for_long_stays_refused() {
-        let [first, next] = [7, 8].map(|nonce| Boot { counter: 1, nonce });
-        let (clones, refused) =
+        let [first_seen, next] = [7, 8].map(|nonce| Boot { counter: 1, nonce });
+        let (clones, refusal_period) =
             (DiskClones::default(), Duration::from_millis(PEER_CLONE_REFUSED_MS));
-        clones.record(MEMBER, first);
-        assert!(clones.is_refused(MEMBER, first) && !clones.is_refused(MEMBER, next));
-        advance(refused).await;
-        assert!(!clones.is_refused(MEMBER, first), "it may be the member itself after a restart");
-        clones.record(MEMBER, first);
-        advance(refused * 100).await;
-        assert!(clones.is_refused(MEMBER, first) && !clones.is_refused(MEMBER, next));
+        clones.record(MEMBER, first_seen);
+        assert!(clones.is_refused(MEMBER, first_seen) && !clones.is_refused(MEMBER, next));
+        advance(refusal_period).await;
+        assert!(
+            !clones.is_refused(MEMBER, first_seen),
+            "it may be the member itself after a restart"
+        );
+        clones.record(MEMBER, first_seen);
+        advance(refusal_period * 100).await;
+        assert!(clones.is_refused(MEMBER, first_seen) && !clones.is_refused(MEMBER, next));
         clones.record(MEMBER, next);
-        advance(refused).await;
+        advance(refusal_period).await;
         assert!(!clones.is_refused(MEMBER, next), "another process is judged anew");
     }
 }

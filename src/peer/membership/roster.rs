@@ -27,10 +27,10 @@ pub(in crate::peer) struct KnownMembers {
     log: MemberList,
     /// Members that the log does not contain yet, grouped by the member whose greeting named them.
     /// The newest list is the last.
-    reported: Vec<(Incarnation, Vec<PeerAddress>)>,
+    reported_members: Vec<(Incarnation, Vec<PeerAddress>)>,
     /// The addresses that members advertise in their greetings. A new address gets into the log only
     /// when a majority works, but the member may need a snapshot at this address before that.
-    advertised: BTreeMap<Incarnation, String>,
+    advertised_addresses: BTreeMap<Incarnation, String>,
 }
 
 /// The membership of a node that claims to be a member.
@@ -57,11 +57,11 @@ impl KnownMembers {
     pub(in crate::peer) fn members(&self) -> Vec<PeerAddress> {
         let mut members = self.log.members.clone();
         for member in &mut members {
-            if let Some(advertised) = self.advertised.get(&member.incarnation) {
+            if let Some(advertised) = self.advertised_addresses.get(&member.incarnation) {
                 member.address.clone_from(advertised);
             }
         }
-        for member in self.reported.iter().flat_map(|(_, joined)| joined) {
+        for member in self.reported_members.iter().flat_map(|(_, joined)| joined) {
             if !members.contains(member) {
                 members.push(member.clone());
             }
@@ -83,14 +83,14 @@ impl KnownMembers {
     /// removed members.
     fn prune_reports(&mut self) {
         let log = &self.log;
-        for (_, joined) in &mut self.reported {
+        for (_, joined) in &mut self.reported_members {
             joined.retain(|member| member.incarnation.0 >= log.next_incarnation);
         }
         let has_left = |greeter: Incarnation| {
             greeter.0 < log.next_incarnation
                 && log.members.iter().all(|member| member.incarnation != greeter)
         };
-        self.reported.retain(|(greeter, joined)| !joined.is_empty() && !has_left(*greeter));
+        self.reported_members.retain(|(greeter, joined)| !joined.is_empty() && !has_left(*greeter));
     }
 }
 
@@ -108,7 +108,7 @@ impl Roster {
             if has_changed {
                 // If the log changes the record of a member, the address in it is newer than the
                 // advertised one.
-                let KnownMembers { log, advertised, .. } = known;
+                let KnownMembers { log, advertised_addresses: advertised, .. } = known;
                 let has_moved = |member: &&PeerAddress| !log.members.contains(member);
                 for member in list.members.iter().filter(has_moved) {
                     advertised.remove(&member.incarnation);
@@ -124,19 +124,19 @@ impl Roster {
     pub(in crate::peer) fn update_from_greeting(&self, greeter: Incarnation, list: MemberList) {
         self.0.send_if_modified(|known| {
             let previous = known.members();
-            known.reported.retain(|(other, _)| *other != greeter);
+            known.reported_members.retain(|(other, _)| *other != greeter);
             let greeted = list.members.iter().find(|member| member.incarnation == greeter);
             if let Some(member) = greeted.filter(|member| !member.address.is_empty())
                 && known.log.members.iter().any(|other| other.incarnation == greeter)
             {
-                known.advertised.insert(greeter, member.address.clone());
+                known.advertised_addresses.insert(greeter, member.address.clone());
             }
             if list.members.len() <= MEMBERS_MAX {
-                known.reported.push((greeter, list.members));
+                known.reported_members.push((greeter, list.members));
             }
             known.prune_reports();
-            if known.reported.len() > MEMBERS_MAX {
-                known.reported.remove(0);
+            if known.reported_members.len() > MEMBERS_MAX {
+                known.reported_members.remove(0);
             }
             known.members() != previous
         });

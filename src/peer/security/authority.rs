@@ -59,7 +59,7 @@ pub(crate) struct Credentials {
 pub(crate) struct MemberKey(KeyPair);
 
 /// The means by which this node proves its identity.
-pub(crate) enum MemberProof {
+pub(crate) enum KeyOrCertificate {
     Certified(Credentials),
     /// A key without a certificate. It is certified as soon as the cluster has an authority.
     Key(Box<MemberKey>),
@@ -238,7 +238,7 @@ impl MemberKey {
     }
 }
 
-impl MemberProof {
+impl KeyOrCertificate {
     /// Returns the digest of the public key.
     pub(crate) fn key_digest(&self) -> Digest {
         match self {
@@ -353,7 +353,7 @@ impl std::fmt::Debug for Credentials {
 #[cfg(test)]
 mod tests {
     use super::{
-        AuthorityError, Credentials, MemberKey, MemberName, MemberProof, create, fingerprint,
+        AuthorityError, Credentials, KeyOrCertificate, MemberKey, MemberName, create, fingerprint,
         key_digest, sign,
     };
     use quorate_model::base::ids::{ClusterId, Incarnation, Lineage};
@@ -404,7 +404,7 @@ mod tests {
         assert_eq!(key_digest(key.public_key()).unwrap(), digest);
         let credentials = key.certified_by(&create("lab").unwrap(), &NAME).unwrap();
         assert_eq!(credentials.key_digest(), digest);
-        assert_eq!(MemberProof::Certified(credentials).key_digest(), digest);
+        assert_eq!(KeyOrCertificate::Certified(credentials).key_digest(), digest);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The file with the key and the certificates of this node.
 
-use super::authority::{AuthorityError, Credentials, MemberKey, MemberName, MemberProof};
+use super::authority::{AuthorityError, Credentials, KeyOrCertificate, MemberKey, MemberName};
 use super::tls::Tls;
 use crate::runtime::tasks::spawn_blocking;
 use quorate_cluster::replication::state::Authority;
@@ -51,22 +51,22 @@ pub(crate) fn write_credentials(
 }
 
 /// Waits until this node has a certificate. Returns `None` if that fails.
-pub(in crate::peer) async fn wait_for_certificate(
-    proof: MemberProof,
-    own: MemberName,
+pub(in crate::peer) async fn ensure_certificate(
+    own_key: KeyOrCertificate,
+    own_name: MemberName,
     mut authority: watch::Receiver<Option<Authority>>,
     disk: Arc<dyn Disk>,
 ) -> Option<Tls> {
-    let credentials = match proof {
-        MemberProof::Certified(credentials) => Ok(credentials),
-        MemberProof::Key(key) => {
+    let credentials = match own_key {
+        KeyOrCertificate::Certified(credentials) => Ok(credentials),
+        KeyOrCertificate::Key(key) => {
             let authority = authority.wait_for(Option::is_some).await;
             // An error means that the agent has ended.
             let authority = authority.ok().and_then(|authority| authority.clone())?;
-            certify(*key, authority, own, disk).await
+            certify(*key, authority, own_name, disk).await
         }
     };
-    let tls = credentials.and_then(|credentials| Ok(Tls::new(&credentials, &own)?));
+    let tls = credentials.and_then(|credentials| Ok(Tls::new(&credentials, &own_name)?));
     tls.inspect_err(|error| {
         tracing::error!(
             %error,
@@ -80,11 +80,11 @@ pub(in crate::peer) async fn wait_for_certificate(
 async fn certify(
     key: MemberKey,
     authority: Authority,
-    own: MemberName,
+    own_name: MemberName,
     disk: Arc<dyn Disk>,
 ) -> anyhow::Result<Credentials> {
     let made = spawn_blocking(move || {
-        let credentials = key.certified_by(&authority, &own)?;
+        let credentials = key.certified_by(&authority, &own_name)?;
         write_credentials(&*disk, &credentials)?;
         Ok(credentials)
     });

@@ -48,16 +48,17 @@ pub(in crate::peer) struct Tls {
 }
 
 impl Tls {
-    /// Creates the settings from the credentials of the member `own`.
+    /// Creates the settings from the credentials of the member `own_name`.
     ///
     /// # Errors
     /// If the credentials belong to another member, or are damaged.
     pub(in crate::peer) fn new(
         credentials: &Credentials,
-        own: &MemberName,
+        own_name: &MemberName,
     ) -> Result<Self, TlsError> {
         let chain = credentials.chain();
-        let certificate = chain.first().filter(|certificate| is_certificate_of(certificate, own));
+        let certificate =
+            chain.first().filter(|certificate| is_certificate_of(certificate, own_name));
         let certificate = certificate.ok_or(TlsError::OtherMember)?.clone();
         let provider = tls_provider();
         let mut roots = RootCertStore::empty();

@@ -17,7 +17,7 @@ const FRAME_BYTES_MAX: u64 = 64 << 10;
 pub(crate) fn ensure_space(disk: &dyn Disk, state: &State, schema: &Schema) -> anyhow::Result<()> {
     let mut bytes = FRAME_BYTES_MAX;
     encode(state, schema, &mut |chunk| bytes = bytes.saturating_add(length(chunk)))?;
-    let has_space = Reserve::make_room(disk, bytes)?;
+    let has_space = Reserve::ensure_space(disk, bytes)?;
     anyhow::ensure!(
         has_space,
         "disk full: the snapshot needs {bytes} bytes, and the disk has not enough space"

@@ -202,7 +202,7 @@ async fn receive_all<S: AsyncRead + AsyncWrite + Unpin>(
     let (sender, mut batches) = mpsc::channel::<Vec<Vec<u8>>>(PEER_SNAPSHOT_BATCHES_MAX);
     let chunks = std::iter::from_fn(move || batches.blocking_recv()).flatten();
     let written = meta.clone();
-    let writing = spawn_blocking(move || match Reserve::make_room(&*disk, bytes) {
+    let writing = spawn_blocking(move || match Reserve::ensure_space(&*disk, bytes) {
         Ok(true) => write_chunks(disk, written, &schema, chunks),
         Ok(false) => write_without_revisions(&disk, written, &schema, chunks),
         Err(error) => Err(error.to_string()),

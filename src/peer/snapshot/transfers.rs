@@ -28,12 +28,12 @@ use tokio_rustls::TlsStream;
 pub(in crate::peer) struct ReceiveSlot {
     permit: Semaphore,
     /// The last member that was refused because the slot was in use.
-    refused: watch::Sender<Incarnation>,
+    last_refused: watch::Sender<Incarnation>,
 }
 
 impl Default for ReceiveSlot {
     fn default() -> Self {
-        Self { permit: Semaphore::new(1), refused: watch::Sender::new(Incarnation(0)) }
+        Self { permit: Semaphore::new(1), last_refused: watch::Sender::new(Incarnation(0)) }
     }
 }
 
@@ -45,7 +45,7 @@ struct TransferFailure {
 
 /// Sends a snapshot, and reports the result to the agent.
 pub(in crate::peer) async fn send_snapshot(
-    shared: Arc<PeerContext>,
+    ctx: Arc<PeerContext>,
     request: SendSnapshot,
     mut stop: Shutdown,
 ) {
@@ -53,16 +53,16 @@ pub(in crate::peer) async fn send_snapshot(
     let mut is_obsolete = pin!(async {
         tokio::select! {
             () = stop.requested() => {}
-            () = shared.links.wait_for_restart(to) => {}
+            () = ctx.links.wait_for_restart(to) => {}
         }
     });
 
     let sent = tokio::select! {
         biased;
         () = &mut is_obsolete => None,
-        sent = Box::pin(try_send_snapshot(&shared, to, index, frame)) => Some(sent),
+        sent = Box::pin(try_send_snapshot(&ctx, to, index, frame)) => Some(sent),
     };
-    shared.sending.end(index);
+    ctx.snapshots_in_use.end(index);
 
     let delivery = match sent {
         Some(Ok(())) => {
@@ -76,9 +76,9 @@ pub(in crate::peer) async fn send_snapshot(
                 error = why,
                 "could not send a snapshot, trying again later"
             );
-            if shared.links.current(to).is_some() {
+            if ctx.links.current(to).is_some() {
                 let why = format!("it cannot receive the snapshot that it needs: {why}");
-                shared.report_refusal(to, why);
+                ctx.report_refusal(to, why);
             }
 
             // Wait before the failure is reported, because Raft then sends the next snapshot
@@ -91,7 +91,7 @@ pub(in crate::peer) async fn send_snapshot(
         }
         None => SnapshotDelivery::Failed,
     };
-    shared.events.send(PeerEvent::SnapshotSent { to, delivery }).await;
+    ctx.events.send(PeerEvent::SnapshotSent { to, delivery }).await;
 }
 
 /// Returns the delay after a failed transfer. It is usually much longer than the transfer, so that
@@ -102,7 +102,7 @@ fn pause_after(sending: Duration) -> Duration {
 }
 
 async fn try_send_snapshot(
-    shared: &PeerContext,
+    ctx: &PeerContext,
     to: Incarnation,
     index: LogIndex,
     frame: Vec<u8>,
@@ -110,50 +110,50 @@ async fn try_send_snapshot(
     let not_begun = |why| TransferFailure { why, elapsed: Duration::ZERO };
 
     // This node leads and has applied its log, so there is only one record of each member.
-    let peer = match shared.roster.status(to) {
+    let peer = match ctx.roster.status(to) {
         MemberStatus::Member(named) => named.into_iter().next(),
         MemberStatus::Removed | MemberStatus::Unknown => None,
     };
     let peer = peer.ok_or_else(|| not_begun("the node is not a member".to_owned()))?;
-    let opened = open_and_greet(shared, &peer, ConnectionPurpose::Snapshot).await;
+    let opened = open_and_greet(ctx, &peer, ConnectionPurpose::Snapshot).await;
     let (mut stream, _) = opened.map_err(|error| not_begun(error.to_string()))?;
 
     let began = Instant::now();
-    let sent = snapshot::send(&mut stream, Arc::clone(&shared.disk), index, frame).await;
+    let sent = snapshot::send(&mut stream, Arc::clone(&ctx.disk), index, frame).await;
     sent.map_err(|error| TransferFailure { why: error.to_string(), elapsed: began.elapsed() })
 }
 
 /// Answers the greeting of a member that sends a snapshot, and receives that.
 pub(in crate::peer) async fn receive_snapshot(
-    shared: &PeerContext,
+    ctx: &PeerContext,
     mut stream: TlsStream<TcpStream>,
     from: Incarnation,
     greeting: &OpeningFrame,
 ) -> Result<(), FrameError> {
-    let Ok(_permit) = shared.receiving.permit.try_acquire() else {
-        shared.receiving.refused.send_replace(from);
+    let Ok(_permit) = ctx.receive_slot.permit.try_acquire() else {
+        ctx.receive_slot.last_refused.send_replace(from);
         let why = "this member is already receiving another snapshot".to_owned();
         return write_opening(&mut stream, &OpeningFrame::Refused(why)).await;
     };
-    let mut refused = shared.receiving.refused.subscribe();
+    let mut last_refused = ctx.receive_slot.last_refused.subscribe();
     write_opening(&mut stream, greeting).await?;
 
     // This ends the transfer like a lost connection, so a snapshot that is complete is still stored.
     let socket = stream.get_ref().0.as_fd().try_clone_to_owned();
     let abort_if_stale = async {
-        while refused.changed().await.is_ok() {
-            let has_given_up = *refused.borrow() == from || shared.links.current(from).is_none();
+        while last_refused.changed().await.is_ok() {
+            let has_given_up = *last_refused.borrow() == from || ctx.links.current(from).is_none();
             if has_given_up && let Ok(socket) = &socket {
                 rustix::net::shutdown(socket, rustix::net::Shutdown::Both).unwrap_or_default();
             }
         }
     };
 
-    let (disk, schema) = (Arc::clone(&shared.disk), Arc::clone(&shared.schema));
+    let (disk, schema) = (Arc::clone(&ctx.disk), Arc::clone(&ctx.schema));
     let received = tokio::select! {
-        () = shared.roster.wait_until_removed(from) => return Ok(()),
+        () = ctx.roster.wait_until_removed(from) => return Ok(()),
         () = abort_if_stale => return Ok(()),
-        received = snapshot::receive(&mut stream, from, disk, schema, &shared.events) => received,
+        received = snapshot::receive(&mut stream, from, disk, schema, &ctx.events) => received,
     };
     if let Err(error) = received {
         tracing::warn!(

@@ -33,46 +33,46 @@ pub(in crate::peer) struct TakeoverInfo {
 
 /// Compares the lineage with each seed that is not a connected member, until the shutdown signal.
 pub(in crate::peer) async fn watch_seeds(
-    shared: &Arc<PeerContext>,
+    ctx: &Arc<PeerContext>,
     seeds: Vec<String>,
     mut shutdown: Shutdown,
 ) {
     let mut probes = JoinSet::new();
-    for seed in seeds.into_iter().filter(|seed| *seed != shared.own.address) {
-        probes.spawn(boxed(probe_loop(Arc::clone(shared), seed)));
+    for seed in seeds.into_iter().filter(|seed| *seed != ctx.local.address) {
+        probes.spawn(boxed(probe_loop(Arc::clone(ctx), seed)));
     }
 
     shutdown.requested().await;
     probes.shutdown().await;
 }
 
-async fn probe_loop(shared: Arc<PeerContext>, seed: String) {
-    let Some(secret) = shared.join_options.secret else { return };
-    let own = shared.own.name.lineage;
+async fn probe_loop(ctx: Arc<PeerContext>, seed: String) {
+    let Some(secret) = ctx.join_options.secret else { return };
+    let own = ctx.local.name.lineage;
     loop {
         clock::sleep_until_multiple(PROBE_INTERVAL_MS).await;
-        let list = shared.roster.list();
+        let list = ctx.roster.list();
         let mut at_seed = list.members.iter().filter(|member| member.address == seed);
-        let is_connected = at_seed.any(|member| shared.links.current(member.incarnation).is_some());
+        let is_connected = at_seed.any(|member| ctx.links.current(member.incarnation).is_some());
         if is_connected {
             continue;
         }
 
-        let requester = Requester { lineage: own, address: shared.own.address.clone() };
+        let requester = Requester { lineage: own, address: ctx.local.address.clone() };
         match secret.query_lineage(&seed, Some(requester)).await {
-            Some(lineage) if lineage == own && shared.agent.view().cluster.keeps_data => {
+            Some(lineage) if lineage == own && ctx.agent.view().cluster.keeps_data => {
                 // The others have removed this member, and would not know that it waits for a choice (M3).
-                let side = ClusterSummary { is_split: true, ..own_side(&shared) };
+                let side = ClusterSummary { is_split: true, ..own_side(&ctx) };
                 secret.query(&seed, SeedRequest::CompareSides(side)).await.ok();
             }
             Some(lineage) if lineage == own => sleep(MEMBER_PROBE_INTERVAL).await,
             Some(_) => {
-                let own = own_side(&shared);
+                let own = own_side(&ctx);
                 let side = match secret.query(&seed, SeedRequest::CompareSides(own.clone())).await {
                     Ok(SeedReply::CompareSides(other)) => Some(own.compare_with(&other)),
                     Ok(_) | Err(_) => None,
                 };
-                report_foreign(&shared, &seed, side);
+                report_foreign(&ctx, &seed, side);
             }
             None => {}
         }
@@ -81,48 +81,44 @@ async fn probe_loop(shared: Arc<PeerContext>, seed: String) {
 
 /// Reports a member of another cluster to the agent. If its queue is full, the next probe reports it.
 pub(in crate::peer) fn report_foreign(
-    shared: &PeerContext,
+    ctx: &PeerContext,
     address: &str,
     side: Option<OtherCluster>,
 ) {
-    shared.events.prompt.try_send(PeerEvent::ForeignMember(sanitize_line(address), side)).ok();
+    ctx.events.urgent.try_send(PeerEvent::ForeignMember(sanitize_line(address), side)).ok();
 }
 
 /// Returns whether the member at an address proves the secret, and has another lineage (T10).
-pub(in crate::peer) async fn has_other_lineage(shared: &PeerContext, address: &str) -> bool {
-    let Some(secret) = shared.join_options.secret else { return false };
+pub(in crate::peer) async fn has_other_lineage(ctx: &PeerContext, address: &str) -> bool {
+    let Some(secret) = ctx.join_options.secret else { return false };
     let lineage = Box::pin(secret.query_lineage(address, None)).await;
-    lineage.is_some_and(|lineage| lineage != shared.own.name.lineage)
+    lineage.is_some_and(|lineage| lineage != ctx.local.name.lineage)
 }
 
 /// Returns the description of this side for a comparison with a foreign cluster.
-pub(in crate::peer) fn own_side(shared: &PeerContext) -> ClusterSummary {
-    ClusterSummary::from_state(
-        &shared.agent.view().cluster,
-        shared.own.address.clone(),
-        clock::now(),
-    )
+pub(in crate::peer) fn own_side(ctx: &PeerContext) -> ClusterSummary {
+    ClusterSummary::from_state(&ctx.agent.view().cluster, ctx.local.address.clone(), clock::now())
 }
 
 /// Returns the side of this seed for a requester that has proved the secret.
 pub(in crate::peer) fn answer_comparison(
-    shared: &PeerContext,
+    ctx: &PeerContext,
     requester: &ClusterSummary,
 ) -> ClusterSummary {
-    let own = own_side(shared);
+    let own = own_side(ctx);
     let is_quarantined = requester.is_split && requester.address != own.address;
-    if requester.lineage != shared.own.name.lineage.0 || is_quarantined {
-        report_foreign(shared, &requester.address, Some(own.compare_with(requester)));
+    if requester.lineage != ctx.local.name.lineage.0 || is_quarantined {
+        report_foreign(ctx, &requester.address, Some(own.compare_with(requester)));
     }
     own
 }
 
 /// Requests the fork and the side of a member that has refused this one with `TAKEN_OVER`.
 pub(in crate::peer) async fn query_survivor(
-    shared: &PeerContext,
+    ctx: &PeerContext,
     stream: &mut TlsStream<TcpStream>,
 ) -> Result<TakeoverInfo, FrameError> {
-    let own = own_side(shared);
+    let own = own_side(ctx);
     write_opening(stream, &OpeningFrame::CompareSides(own.clone(), None)).await?;
 
     let Some(OpeningFrame::CompareSides(survivor, fork)) = read_opening(stream).await? else {
@@ -133,7 +129,7 @@ pub(in crate::peer) async fn query_survivor(
 
 /// Refuses a member of a lineage that this node has left, and sends it the fork and this side.
 pub(in crate::peer) async fn announce_takeover(
-    shared: &PeerContext,
+    ctx: &PeerContext,
     stream: &mut TlsStream<TcpStream>,
     greeting: &Greeting,
 ) -> Result<(), FrameError> {
@@ -148,20 +144,20 @@ pub(in crate::peer) async fn announce_takeover(
     };
 
     // Without seeds, our leader has no contact with the other side, so this side must not yield.
-    let mut own = own_side(shared);
-    let follows = own.has_leader && shared.agent.view().cluster.role != "leader";
-    if follows && shared.join_options.secret.is_none() {
+    let mut own = own_side(ctx);
+    let follows = own.has_leader && ctx.agent.view().cluster.role != "leader";
+    if follows && ctx.join_options.secret.is_none() {
         own.held_ms = Some(u64::MAX);
     }
 
     // A member that learns of the takeover for the first time usually leaves its lineage.
     if other.is_split {
-        report_foreign(shared, &other.address, Some(own.compare_with(&other)));
+        report_foreign(ctx, &other.address, Some(own.compare_with(&other)));
     }
 
     let is_matching = |fork: &Fork| {
-        fork.lineage == greeting.lineage && fork.survivor == shared.own.name.incarnation
+        fork.lineage == greeting.lineage && fork.survivor == ctx.local.name.incarnation
     };
-    let fork = shared.forks.iter().map(|stored| stored.fork).find(is_matching);
+    let fork = ctx.forks.iter().map(|stored| stored.fork).find(is_matching);
     write_opening(stream, &OpeningFrame::CompareSides(own, fork)).await
 }

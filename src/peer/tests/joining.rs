@@ -32,13 +32,13 @@ async fn a_received_snapshot_is_durable_and_decoded_and_both_sides_know_it() {
     let listen = socket.local_addr().unwrap();
     let (handle, mut events, server) = open(PeerSettings {
         join_options: Default::default(),
-        own: own(1),
+        local: own(1),
         tree_seed: [5; 16],
-        proof: MemberProof::Certified(credentials(&authority, &name)),
+        own_key: KeyOrCertificate::Certified(credentials(&authority, &name)),
         socket: Some(socket),
         listen,
         members: MemberList::default(),
-        contacts: Vec::new(),
+        fallbacks: Vec::new(),
         seeds: Vec::new(),
         disk,
         schema: schema(),
@@ -62,14 +62,14 @@ async fn a_received_snapshot_is_durable_and_decoded_and_both_sides_know_it() {
         let (to, frame) = (Incarnation(2), vec![9; 9]);
         handle.send_snapshot(SendSnapshot { to, index: LogIndex(index), frame }).unwrap();
         let sent = loop {
-            let event = timeout(TIMEOUT, events.prompt.recv()).await.unwrap().unwrap();
+            let event = timeout(TIMEOUT, events.urgent.recv()).await.unwrap().unwrap();
             if let PeerEvent::SnapshotSent { to, delivery } = event {
                 break (to, delivery);
             }
             assert!(matches!(event, PeerEvent::Connected { .. }) || is_early(&event), "{event:?}");
         };
         assert_eq!(sent, (Incarnation(2), expected), "snapshot {index}");
-        assert_eq!(handle.sent_snapshots(), []);
+        assert_eq!(handle.snapshots_being_sent(), []);
     }
     let arrived = loop {
         let event = second.event().await;
@@ -216,7 +216,8 @@ async fn a_node_with_a_token_joins_and_can_connect_to_the_members() {
     assert_eq!(joined.credentials.key_digest(), key, "the log must contain the key of the node");
 
     first.handle.set_peers(list);
-    let mut fourth = Member::start_with(MemberProof::Certified(joined.credentials), own(4)).await;
+    let mut fourth =
+        Member::start_with(KeyOrCertificate::Certified(joined.credentials), own(4)).await;
     fourth.handle.set_peers(joined.members);
     assert_eq!(first.connected().await, incarnation);
     assert_eq!(fourth.connected().await, Incarnation(1));
@@ -281,7 +282,7 @@ async fn a_node_joins_only_if_the_member_reaches_it() {
 
 #[tokio::test]
 async fn a_node_that_founds_a_cluster_gets_a_certificate_from_it() {
-    let proof = MemberProof::Key(Box::new(MemberKey::generate().unwrap()));
+    let proof = KeyOrCertificate::Key(Box::new(MemberKey::generate().unwrap()));
     let mut first = Member::start_with(proof, own(1)).await;
     let refused = TcpStream::connect(&first.address).await.unwrap_err();
     assert_eq!(

@@ -32,7 +32,7 @@ async fn only_a_member_with_its_own_key_can_report_a_removal() {
     let mut first = Member::start(&authority, own(1)).await;
     let name = own(2).name;
     let impostor =
-        Member::start_with(MemberProof::Certified(forged(&authority, &name)), own(2)).await;
+        Member::start_with(KeyOrCertificate::Certified(forged(&authority, &name)), own(2)).await;
     // The impostor only knows itself, and that there was a member 1.
     impostor.handle.set_peers(members(vec![impostor.here()]));
     let second =
@@ -105,6 +105,6 @@ async fn a_disconnected_member_does_not_accept_a_member_that_was_removed_meanwhi
     connected.sort_unstable();
     assert_eq!(connected, [Incarnation(2), Incarnation(4)]);
     let later =
-        timeout(Duration::from_millis(2 * PEER_CONFIRMATION_MS), first.events.prompt.recv()).await;
+        timeout(Duration::from_millis(2 * PEER_CONFIRMATION_MS), first.events.urgent.recv()).await;
     assert!(!matches!(later, Ok(Some(PeerEvent::Connected { .. }))), "{later:?}");
 }

@@ -90,7 +90,7 @@ impl ReadOnlyDisk {
 }
 
 /// Returns the error for any attempt to change the directory.
-fn refused(operation: &'static str, file: &str) -> DiskError {
+fn read_only_error(operation: &'static str, file: &str) -> DiskError {
     DiskError::from_io(operation, file, io::ErrorKind::ReadOnlyFilesystem.into())
 }
 
@@ -116,7 +116,7 @@ impl Disk for ReadOnlyDisk {
     }
 
     fn create(&self, file: &str, _size: u64) -> Result<(), DiskError> {
-        Err(refused("creation", file))
+        Err(read_only_error("creation", file))
     }
 
     fn read(&self, file: &str, offset: u64, length: usize) -> Result<Vec<u8>, DiskError> {
@@ -136,23 +136,23 @@ impl Disk for ReadOnlyDisk {
     }
 
     fn write(&self, file: &str, _offset: u64, _bytes: &[u8]) -> Result<(), DiskError> {
-        Err(refused("writing", file))
+        Err(read_only_error("writing", file))
     }
 
     fn sync(&self, file: &str) -> Result<(), DiskError> {
-        Err(refused("writing", file))
+        Err(read_only_error("writing", file))
     }
 
     fn sync_directory(&self) -> Result<(), DiskError> {
-        Err(refused("writing", "."))
+        Err(read_only_error("writing", "."))
     }
 
     fn rename(&self, from: &str, _to: &str) -> Result<(), DiskError> {
-        Err(refused("renaming", from))
+        Err(read_only_error("renaming", from))
     }
 
     fn remove(&self, file: &str) -> Result<(), DiskError> {
-        Err(refused("removal", file))
+        Err(read_only_error("removal", file))
     }
 
     fn free_bytes(&self) -> Result<u64, DiskError> {

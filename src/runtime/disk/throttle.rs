@@ -17,7 +17,7 @@ const PAUSE_FACTOR: u32 = 7;
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// The processor time after which a thread goes on at full speed, so that a large backup ends in time.
-const SLOW_WORK_MAX: Duration = Duration::from_secs(5);
+const THROTTLED_CPU_TIME_MAX: Duration = Duration::from_secs(5);
 
 thread_local! {
     /// The throttle of this thread, and its processor time at its last pause.
@@ -55,7 +55,7 @@ pub(in crate::runtime) fn pause_if_due() {
             return;
         };
         let worked = clock::thread_cpu_time().saturating_sub(*last_pause);
-        if worked >= WORK_SLICE && *last_pause < SLOW_WORK_MAX {
+        if worked >= WORK_SLICE && *last_pause < THROTTLED_CPU_TIME_MAX {
             *last_pause += worked;
             #[expect(clippy::disallowed_methods, reason = "the pause itself is the purpose")]
             std::thread::sleep((worked * PAUSE_FACTOR).min(PAUSE_MAX));

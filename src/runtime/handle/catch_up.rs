@@ -26,15 +26,15 @@ pub(crate) struct NotCaughtUp;
 #[derive(Debug, Default)]
 pub(super) struct Freshness {
     /// The view has every change that was answered with ok before this time.
-    confirmed_ms: AtomicU64,
+    fresh_at_ms: AtomicU64,
     /// The last time at which a client was refused after waiting.
-    refused_ms: AtomicU64,
+    refused_at_ms: AtomicU64,
 }
 
 impl Freshness {
     /// Records that a lease or a read index has covered this time.
-    pub(super) fn confirm(&self, at: Timestamp) {
-        self.confirmed_ms.fetch_max(at.0, Ordering::AcqRel);
+    pub(super) fn mark_fresh(&self, at: Timestamp) {
+        self.fresh_at_ms.fetch_max(at.0, Ordering::AcqRel);
     }
 }
 
@@ -47,7 +47,7 @@ impl AgentHandle {
     /// Catches up for a request of an open session, but tolerates a view that is `ACCESS_AGE_MS`
     /// old. So a short gap between two leases delays nobody.
     pub(crate) async fn catch_up_if_stale(&self) -> Result<(), NotCaughtUp> {
-        if clock::now().ms_since(self.confirmed_until()) < ACCESS_AGE_MS {
+        if clock::now().ms_since(self.fresh_until()) < ACCESS_AGE_MS {
             return Ok(());
         }
         self.catch_up().await
@@ -55,8 +55,8 @@ impl AgentHandle {
 
     async fn await_cluster(&self) -> Result<(), NotCaughtUp> {
         // After one client has timed out, refuse the next ones sooner, so that they try another member.
-        let refused_ms = &self.lease.freshness.refused_ms;
-        let has_refused = refused_ms.load(Ordering::Relaxed) > self.confirmed_until().0;
+        let refused_at_ms = &self.lease.freshness.refused_at_ms;
+        let has_refused = refused_at_ms.load(Ordering::Relaxed) > self.fresh_until().0;
         let waits = if has_refused { 1 } else { READ_WAITS_FOR_LEADER };
 
         for _ in 0..waits {
@@ -66,14 +66,14 @@ impl AgentHandle {
             }
         }
 
-        refused_ms.store(clock::now().0, Ordering::Relaxed);
+        refused_at_ms.store(clock::now().0, Ordering::Relaxed);
         Err(NotCaughtUp)
     }
 
-    fn confirmed_until(&self) -> Timestamp {
+    fn fresh_until(&self) -> Timestamp {
         let leased_ms = self.lease.until_ms.load(Ordering::Acquire);
-        let confirmed_ms = self.lease.freshness.confirmed_ms.load(Ordering::Acquire);
-        Timestamp(leased_ms.max(confirmed_ms))
+        let fresh_at_ms = self.lease.freshness.fresh_at_ms.load(Ordering::Acquire);
+        Timestamp(leased_ms.max(fresh_at_ms))
     }
 
     fn may_be_behind(&self) -> bool {

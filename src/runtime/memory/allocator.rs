@@ -17,7 +17,7 @@ const COLLECTING: u8 = 1;
 /// New blocks come from the C library. This mode never ends.
 const FRUGAL: u8 = 2;
 /// Nothing has been allocated yet.
-const UNUSED: u8 = 3;
+const UNINITIALIZED: u8 = 3;
 
 /// Each block of this size has a mapping of its own. So it grows without a copy, and leaves the process as
 /// soon as it is freed. The C library would put it into a gap of its heap, where neither holds.
@@ -26,7 +26,7 @@ const LARGE_BYTES: usize = 1 << 20;
 const PAGE_BYTES_MIN: usize = 4 << 10;
 
 /// The mode of `Allocator`. Only that names mimalloc, so a program with another allocator does not link it.
-static MODE: AtomicU8 = AtomicU8::new(UNUSED);
+static MODE: AtomicU8 = AtomicU8::new(UNINITIALIZED);
 
 /// The allocator of the program `quorate`.
 #[derive(Debug)]
@@ -81,9 +81,9 @@ pub(crate) fn on_temporary_thread<T: Send>(work: impl FnOnce() -> T + Send) -> s
 
 /// Returns whether new blocks come from the C library.
 #[inline]
-fn is_frugal() -> bool {
+fn poll_frugal_mode() -> bool {
     #[cold]
-    fn after_collecting() -> bool {
+    fn collect_if_requested() -> bool {
         if MODE.compare_exchange(COLLECTING, FAST, Ordering::Relaxed, Ordering::Relaxed).is_ok() {
             // SAFETY: It frees only pages that no block uses.
             unsafe { mimalloc::sys::mi_collect(true) };
@@ -94,11 +94,12 @@ fn is_frugal() -> bool {
     match MODE.load(Ordering::Relaxed) {
         FAST => false,
         FRUGAL => true,
-        UNUSED => {
+        UNINITIALIZED => {
             share_one_heap();
-            MODE.compare_exchange(UNUSED, FAST, Ordering::Relaxed, Ordering::Relaxed) == Err(FRUGAL)
+            MODE.compare_exchange(UNINITIALIZED, FAST, Ordering::Relaxed, Ordering::Relaxed)
+                == Err(FRUGAL)
         }
-        _ => after_collecting(),
+        _ => collect_if_requested(),
     }
 }
 
@@ -113,11 +114,11 @@ fn is_mapped(layout: Layout) -> bool {
 fn map(bytes: usize) -> *mut u8 {
     use nix::libc::{MAP_ANONYMOUS, MAP_PRIVATE, PROT_READ, PROT_WRITE, mmap};
 
-    prepare_mapping();
+    trim_before_mapping();
 
     let (access, kind) = (PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS);
     // SAFETY: The kernel chooses an unused address.
-    block_at(unsafe { mmap(null_mut(), bytes, access, kind, -1, 0) })
+    null_if_failed(unsafe { mmap(null_mut(), bytes, access, kind, -1, 0) })
 }
 
 /// Changes the size of a mapping. After a failure, it returns null, and the mapping is as before.
@@ -128,19 +129,19 @@ fn map(bytes: usize) -> *mut u8 {
 unsafe fn remap(block: *mut u8, old_bytes: usize, bytes: usize) -> *mut u8 {
     use nix::libc::{MREMAP_MAYMOVE, mremap};
 
-    prepare_mapping();
+    trim_before_mapping();
 
     // SAFETY: The caller guarantees it.
-    block_at(unsafe { mremap(block.cast(), old_bytes, bytes, MREMAP_MAYMOVE) })
+    null_if_failed(unsafe { mremap(block.cast(), old_bytes, bytes, MREMAP_MAYMOVE) })
 }
 
-fn prepare_mapping() {
+fn trim_before_mapping() {
     if MODE.load(Ordering::Relaxed) == FRUGAL {
         super::trim_for_large_block();
     }
 }
 
-fn block_at(mapping: *mut c_void) -> *mut u8 {
+fn null_if_failed(mapping: *mut c_void) -> *mut u8 {
     if mapping == nix::libc::MAP_FAILED { null_mut() } else { mapping.cast() }
 }
 
@@ -168,7 +169,7 @@ unsafe impl GlobalAlloc for Allocator {
         unsafe {
             if is_mapped(layout) {
                 map(layout.size())
-            } else if is_frugal() {
+            } else if poll_frugal_mode() {
                 System.alloc(layout)
             } else if has_usual_alignment(layout) {
                 mimalloc::sys::mi_malloc(layout.size()).cast()
@@ -184,7 +185,7 @@ unsafe impl GlobalAlloc for Allocator {
         unsafe {
             if is_mapped(layout) {
                 map(layout.size())
-            } else if is_frugal() {
+            } else if poll_frugal_mode() {
                 System.alloc_zeroed(layout)
             } else {
                 MiMalloc.alloc_zeroed(layout)
@@ -216,7 +217,7 @@ unsafe impl GlobalAlloc for Allocator {
             }
 
             if !is_mapped(layout) && !is_mapped(new) {
-                match (is_system_block(block), is_frugal()) {
+                match (is_system_block(block), poll_frugal_mode()) {
                     (true, true) => return System.realloc(block, layout, bytes),
                     (false, false) => return MiMalloc.realloc(block, layout, bytes),
                     (true, false) | (false, true) => {}

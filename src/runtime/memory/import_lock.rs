@@ -15,7 +15,7 @@ pub(crate) struct ImportLock {
     /// Snapshots share it. An import that waits for it comes before further snapshots.
     lock: RwLock<()>,
     /// From this time on, snapshots no longer wait for the last import.
-    overdue_from: AtomicU64,
+    overdue_at_ms: AtomicU64,
 }
 
 /// Imports wait until this is dropped.
@@ -26,7 +26,7 @@ pub(crate) type ImportPermit<'a> = RwLockWriteGuard<'a, ()>;
 
 impl ImportLock {
     const fn new() -> Self {
-        Self { lock: RwLock::const_new(()), overdue_from: AtomicU64::new(0) }
+        Self { lock: RwLock::const_new(()), overdue_at_ms: AtomicU64::new(0) }
     }
 
     /// Returns the permit for a snapshot, unless an import holds the lock or waits for it.
@@ -36,7 +36,7 @@ impl ImportLock {
 
     /// Returns whether an import takes so long that a snapshot must begin without a permit.
     pub(crate) fn is_overdue(&self, now: Timestamp) -> bool {
-        now.0 >= self.overdue_from.load(Ordering::Relaxed)
+        now.0 >= self.overdue_at_ms.load(Ordering::Relaxed)
     }
 
     /// Waits for the permit for an import. With `None`, the import tries without one.
@@ -45,7 +45,7 @@ impl ImportLock {
         clock: impl Fn() -> Timestamp,
     ) -> Option<ImportPermit<'_>> {
         let postpone_snapshots = || {
-            self.overdue_from.store(clock().plus_ms(IMPORT_LOCK_WAIT_MS_MAX).0, Ordering::Relaxed)
+            self.overdue_at_ms.store(clock().plus_ms(IMPORT_LOCK_WAIT_MS_MAX).0, Ordering::Relaxed)
         };
 
         postpone_snapshots();

@@ -38,7 +38,7 @@ thread_local! {
 struct ProcessBudget {
     bytes: u64,
     /// The part of it for the program and its models.
-    fixed: u64,
+    fixed_bytes: u64,
     /// Memory is short beyond this size.
     short_threshold: AtomicU64,
     /// The threshold for a shortage without the reserve for the pages of the program file.
@@ -68,8 +68,8 @@ impl ProcessBudget {
 
     /// Shrinks the reserve for program pages, as far as models of this size would leave requests no memory.
     fn leave_space_for_requests(&self, model_bytes: u64) {
-        let least = (model_bytes + MEMORY_AFTER_MODELS).min(self.full_threshold);
-        self.short_threshold.fetch_max(least, Ordering::Relaxed);
+        let min_bytes = (model_bytes + MEMORY_AFTER_MODELS).min(self.full_threshold);
+        self.short_threshold.fetch_max(min_bytes, Ordering::Relaxed);
     }
 }
 
@@ -94,7 +94,7 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
     let used = statm.as_ref().and_then(anonymous_bytes).unwrap_or_default();
     let fixed = MEMORY_OF_PROGRAM.max((used + MEMORY_AFTER_MODELS).next_multiple_of(4 << 20));
 
-    let least = fixed + MEMORY_USABLE_MIN;
+    let min_bytes = fixed + MEMORY_USABLE_MIN;
     let (group, machine) = machine_limits();
     let (bytes, ceiling) = match (setting_mib.map(|mib| mib << 20), group) {
         (Some(setting), Some(limit)) if limit < setting => {
@@ -112,7 +112,7 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
 
     // A process with 32 bits cannot use more, whatever the machine has.
     let addressable = u64::try_from(usize::MAX / 2).unwrap_or(u64::MAX);
-    let [bytes, ceiling] = [bytes, ceiling].map(|size| size.min(addressable).max(least));
+    let [bytes, ceiling] = [bytes, ceiling].map(|size| size.min(addressable).max(min_bytes));
     if bytes <= FRUGAL_BUDGET_MAX {
         allocator::become_frugal();
     }
@@ -129,7 +129,7 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
         unshared_group.map_or(u64::MAX, |it| it - MEMORY_OF_PAGES.min(it / 4));
     let budget = BUDGET.get_or_init(|| ProcessBudget {
         bytes,
-        fixed,
+        fixed_bytes: fixed,
         short_threshold: AtomicU64::new(full_threshold.min(limit_without_pages)),
         full_threshold,
         margin: margin.min(limit_without_pages / 6),
@@ -139,7 +139,7 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
     });
     budget.leave_space_for_requests(fixed);
 
-    let needed_mib = least >> 20;
+    let needed_mib = min_bytes >> 20;
     if setting_mib.is_some_and(|set| set < needed_mib) {
         return Err(BudgetTooSmall { needed_mib });
     }
@@ -149,7 +149,7 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
 /// Records that a second set of models takes so many bytes. The shares stay as they are.
 pub(crate) fn add_models(bytes: u64) {
     if let Some(budget) = BUDGET.get() {
-        budget.leave_space_for_requests(budget.fixed + bytes);
+        budget.leave_space_for_requests(budget.fixed_bytes + bytes);
     }
 }
 
@@ -171,7 +171,7 @@ pub(crate) fn mib_to_hold(size: u64) -> u64 {
 }
 
 /// Returns whether the budget is so small that memory counts more than time.
-pub(crate) fn is_frugal() -> bool {
+pub(crate) fn has_small_budget() -> bool {
     budget().is_some_and(|bytes| bytes <= FRUGAL_BUDGET_MAX)
 }
 
@@ -187,12 +187,12 @@ pub(crate) fn shares() -> MemoryShares {
 
 /// Returns whether so much memory is in use that slow clients must release theirs.
 pub(crate) fn is_tight() -> bool {
-    is_short_after(1)
+    check_shortage(1)
 }
 
 /// Returns whether so much memory is in use that no large work may begin.
 pub(crate) fn is_short() -> bool {
-    is_short_after(0)
+    check_shortage(0)
 }
 
 /// Returns whether work that began at this size must end, although it matters more than a request. While
@@ -236,7 +236,7 @@ pub(crate) fn has_space_for(bytes: u64) -> bool {
 
 /// Returns unused memory to the kernel, before large work that cannot be refused.
 pub(crate) fn trim() {
-    if is_frugal() {
+    if has_small_budget() {
         allocator::release_unused();
     }
 }
@@ -252,14 +252,14 @@ pub(super) fn trim_for_large_block() {
 
 /// Lets the thread of a snapshot wait for large requests to end. It holds the diff of one earlier
 /// revision at a time, which may not fit together with them. The largest diff has `bytes` bytes.
-pub(crate) fn yield_to_requests(bytes: usize) {
-    if is_frugal() {
+pub(crate) fn enable_memory_wait(bytes: usize) {
+    if has_small_budget() {
         WAIT_BUDGET_MS.set(SNAPSHOT_PAUSES_MS_MAX);
         wait_for_space(u64::try_from(bytes).unwrap_or(u64::MAX));
     }
 }
 
-/// Waits until so many more bytes do not make memory short. Only `yield_to_requests` enables the wait.
+/// Waits until so many more bytes do not make memory short. Only `enable_memory_wait` enables the wait.
 ///
 /// A waiting snapshot keeps its revision, which further changes turn into a copy of running. So it
 /// does not wait for small amounts.
@@ -327,7 +327,7 @@ pub(crate) async fn unless_stalled<T>(
 }
 
 /// Returns whether memory would be short after this many further margins.
-fn is_short_after(margins: u64) -> bool {
+fn check_shortage(margins: u64) -> bool {
     let Some(budget) = BUDGET.get() else { return false };
     let size_max = budget.short_threshold().saturating_sub(margins * budget.margin);
     if budget.size() <= budget.trim_threshold().min(size_max) {

@@ -32,7 +32,7 @@ pub(crate) struct ReadCopies {
 struct Readers {
     next_id: u64,
     /// The reader that got its copy first is first.
-    holding: Vec<HeldCopies>,
+    holders: Vec<HeldCopies>,
 }
 
 struct HeldCopies {
@@ -75,18 +75,18 @@ impl ReadCopies {
     }
 
     /// Returns whether so many more bytes fit in addition to those that readers hold.
-    fn fits(&self, bytes: usize, holding: &[HeldCopies]) -> bool {
+    fn fits(&self, bytes: usize, holders: &[HeldCopies]) -> bool {
         let wide = |bytes: usize| u64::try_from(bytes).unwrap_or(u64::MAX);
         let add = |sum: usize, held: &HeldCopies| sum.saturating_add(held.bytes);
 
-        let total = holding.iter().fold(bytes, add);
+        let total = holders.iter().fold(bytes, add);
         if total <= self.share || (self.has_plenty_for)(wide(total)) {
             return true;
         }
 
         // A client can stay at a pager for hours. Its copy is in the size of the process by now.
         let recent =
-            holding.iter().filter(|held| held.since.elapsed() < EXCLUSIVE_PERIOD).fold(bytes, add);
+            holders.iter().filter(|held| held.since.elapsed() < EXCLUSIVE_PERIOD).fold(bytes, add);
         (recent == bytes || recent <= self.share) && (self.has_margin_for)(wide(recent))
     }
 
@@ -136,18 +136,18 @@ impl CountedCopies {
         }
 
         let mut readers = lock(&self.all.readers);
-        let fits = self.all.fits(bytes, &readers.holding);
+        let fits = self.all.fits(bytes, &readers.holders);
 
         // The first reader never waits, because the others may be waiting for it.
-        let is_first = readers.holding.first().is_none_or(|held| held.id == self.id);
+        let is_first = readers.holders.first().is_none_or(|held| held.id == self.id);
         if !has_space || !fits && !is_first {
             return if is_first { Reservation::Refused } else { Reservation::MustWait };
         }
 
         let since = Instant::now();
-        match readers.holding.iter_mut().find(|held| held.id == self.id) {
+        match readers.holders.iter_mut().find(|held| held.id == self.id) {
             Some(held) => (held.bytes, held.since) = (held.bytes.saturating_add(bytes), since),
-            None => readers.holding.push(HeldCopies { id: self.id, bytes, since }),
+            None => readers.holders.push(HeldCopies { id: self.id, bytes, since }),
         }
         Reservation::Granted
     }
@@ -155,7 +155,7 @@ impl CountedCopies {
 
 impl Drop for CountedCopies {
     fn drop(&mut self) {
-        lock(&self.all.readers).holding.retain(|held| held.id != self.id);
+        lock(&self.all.readers).holders.retain(|held| held.id != self.id);
         self.all.released.notify_waiters();
     }
 }

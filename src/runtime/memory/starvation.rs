@@ -20,7 +20,7 @@ pub(crate) fn wait_with_output(child: Child) -> io::Result<Output> {
     let (is_running, ended) = mpsc::channel::<()>();
     let watch = move || {
         while ended.recv_timeout(PAUSE) == Err(RecvTimeoutError::Timeout) {
-            if is_starving(pid) == Some(true) {
+            if is_thrashing(pid) == Some(true) {
                 // It may have ended meanwhile.
                 kill_process(pid, Signal::KILL).unwrap_or_default();
             }
@@ -38,10 +38,10 @@ pub(crate) fn wait_with_output(child: Child) -> io::Result<Output> {
 }
 
 /// Returns whether the child thrashes near the memory limit, or `None` if `/proc` cannot be read.
-fn is_starving(child: Pid) -> Option<bool> {
+fn is_thrashing(child: Pid) -> Option<bool> {
     let directory = format!("/proc/{}", child.as_raw_nonzero());
-    let errors = major_faults(&fs::read_to_string(format!("{directory}/stat")).ok()?)?;
-    if errors < STARVED_PAGE_FAULTS {
+    let faults = major_faults(&fs::read_to_string(format!("{directory}/stat")).ok()?)?;
+    if faults < STARVED_PAGE_FAULTS {
         return Some(false);
     }
 

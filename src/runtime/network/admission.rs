@@ -306,7 +306,7 @@ impl MemoryAccount {
     }
 
     /// Waits until the message that is being received must be refused, for lack of memory.
-    pub(crate) async fn refused(&self) {
+    pub(crate) async fn wait_until_refused(&self) {
         self.reservation.0.wait().await;
     }
 

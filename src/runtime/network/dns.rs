@@ -53,15 +53,15 @@ impl Lookup {
     }
 
     async fn resolve(self, name: &str, resolver: Resolver) -> Answer {
-        let mut answers = begin(name, resolver).map_err(|it| (it.kind(), it.to_string()))?;
-        let takes_last = self == Self::Recent && answers.borrow().is_some();
-        let time_limit = match takes_last {
+        let mut answers = start_lookup(name, resolver).map_err(|it| (it.kind(), it.to_string()))?;
+        let may_use_cached = self == Self::Recent && answers.borrow().is_some();
+        let time_limit = match may_use_cached {
             true => Duration::from_millis(LOOKUP_HEAD_START_MS),
             false => Duration::from_secs(LOOKUP_S),
         };
 
         let is_answered = timeout(time_limit, answers.changed()).await.is_ok();
-        let answer = answers.borrow().clone().filter(|_| is_answered || takes_last);
+        let answer = answers.borrow().clone().filter(|_| is_answered || may_use_cached);
         answer.unwrap_or_else(|| {
             Err((io::ErrorKind::Other, format!("no name server has answered in {LOOKUP_S} s")))
         })
@@ -95,29 +95,29 @@ pub(crate) fn with_zone_advice(error: io::Error, address: SocketAddr) -> io::Err
 }
 
 /// Starts a lookup, unless one is pending. The receiver is notified of its end.
-fn begin(name: &str, resolver: Resolver) -> io::Result<watch::Receiver<Option<Answer>>> {
+fn start_lookup(name: &str, resolver: Resolver) -> io::Result<watch::Receiver<Option<Answer>>> {
     let mut names = lock(&NAMES);
-    let known = names.iter().position(|known| known.name == name);
-    let mut known = match known {
+    let cached = names.iter().position(|cached| cached.name == name);
+    let mut cached = match cached {
         Some(index) => names.remove(index),
         None => new_name(&mut names, name)?,
     };
-    let answers = known.last_answer.subscribe();
+    let answers = cached.last_answer.subscribe();
 
-    if !known.is_pending {
+    if !cached.is_pending {
         let name = name.to_owned();
         let thread = std::thread::Builder::new().name("lookup".to_owned());
-        thread.spawn(move || finish(&name, resolver(&name)))?;
-        known.is_pending = true;
+        thread.spawn(move || store_answer(&name, resolver(&name)))?;
+        cached.is_pending = true;
     }
 
-    names.push(known);
+    names.push(cached);
     Ok(answers)
 }
 
 fn new_name(names: &mut Vec<CachedName>, name: &str) -> io::Result<CachedName> {
     if names.len() >= NAMES_MAX {
-        let idle = names.iter().position(|known| !known.is_pending);
+        let idle = names.iter().position(|cached| !cached.is_pending);
         names.remove(idle.ok_or_else(|| io::Error::other("too many lookups are under way"))?);
     }
 
@@ -128,16 +128,16 @@ fn new_name(names: &mut Vec<CachedName>, name: &str) -> io::Result<CachedName> {
     })
 }
 
-fn finish(name: &str, found: io::Result<Vec<SocketAddr>>) {
+fn store_answer(name: &str, found: io::Result<Vec<SocketAddr>>) {
     let answer = found.map_err(|error| {
         let text = error.to_string();
         let reason = text.trim_start_matches("failed to lookup address information: ");
         (error.kind(), reason.to_owned())
     });
 
-    if let Some(known) = lock(&NAMES).iter_mut().find(|known| known.name == name) {
-        known.is_pending = false;
-        known.last_answer.send_replace(Some(answer));
+    if let Some(cached) = lock(&NAMES).iter_mut().find(|cached| cached.name == name) {
+        cached.is_pending = false;
+        cached.last_answer.send_replace(Some(answer));
     }
 }
 

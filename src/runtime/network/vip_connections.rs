@@ -19,45 +19,45 @@ pub(crate) struct VipConnections(Arc<watch::Sender<BTreeMap<IpAddr, AddressState
 struct AddressState {
     connections: usize,
     /// Rises each time that the address moves.
-    moves: u64,
+    generation: u64,
 }
 
 /// One open connection.
 pub(crate) struct VipConnection {
-    addresses: VipConnections,
+    registry: VipConnections,
     address: IpAddr,
-    moves: u64,
+    generation: u64,
 }
 
 impl VipConnections {
     /// Records a connection to this address.
     pub(crate) fn register(&self, address: IpAddr) -> VipConnection {
-        let (address, mut moves) = (address.to_canonical(), 0);
+        let (address, mut generation) = (address.to_canonical(), 0);
         // Nobody waits for a new connection.
         self.0.send_if_modified(|all| {
-            let known = all.entry(address).or_default();
-            (known.connections, moves) = (known.connections + 1, known.moves);
+            let state = all.entry(address).or_default();
+            (state.connections, generation) = (state.connections + 1, state.generation);
             false
         });
-        VipConnection { addresses: self.clone(), address, moves }
+        VipConnection { registry: self.clone(), address, generation }
     }
 
     /// Gives the connections to these addresses a moment for their open requests, and then ends them.
     pub(crate) async fn drain(&self, addresses: &[IpAddr]) {
-        self.await_unused(addresses).await;
+        self.await_unused_or_timeout(addresses).await;
         self.close_now(addresses);
-        self.await_unused(addresses).await;
+        self.await_unused_or_timeout(addresses).await;
     }
 
     /// Ends the connections to addresses that are gone already.
     pub(crate) fn close_now(&self, addresses: &[IpAddr]) {
         self.0.send_if_modified(|all| {
             let used = all.iter_mut().filter(|(address, _)| addresses.contains(address));
-            used.map(|(_, known)| known.moves += 1).count() > 0
+            used.map(|(_, state)| state.generation += 1).count() > 0
         });
     }
 
-    async fn await_unused(&self, addresses: &[IpAddr]) {
+    async fn await_unused_or_timeout(&self, addresses: &[IpAddr]) {
         let mut all = self.0.subscribe();
         drop(
             timeout(
@@ -71,21 +71,21 @@ impl VipConnections {
 
 impl VipConnection {
     /// Completes when the connection must end.
-    pub(crate) async fn moved(&self) {
+    pub(crate) async fn wait_until_moved(&self) {
         let has_moved = |all: &BTreeMap<_, AddressState>| {
-            all.get(&self.address).is_none_or(|it| it.moves != self.moves)
+            all.get(&self.address).is_none_or(|it| it.generation != self.generation)
         };
         // The sender lives as long as this connection.
-        drop(self.addresses.0.subscribe().wait_for(has_moved).await);
+        drop(self.registry.0.subscribe().wait_for(has_moved).await);
     }
 }
 
 impl Drop for VipConnection {
     fn drop(&mut self) {
-        self.addresses.0.send_if_modified(|all| {
-            let Some(known) = all.get_mut(&self.address) else { return false };
-            known.connections -= 1;
-            known.connections == 0 && all.remove(&self.address).is_some()
+        self.registry.0.send_if_modified(|all| {
+            let Some(state) = all.get_mut(&self.address) else { return false };
+            state.connections -= 1;
+            state.connections == 0 && all.remove(&self.address).is_some()
         });
     }
 }
@@ -106,8 +106,8 @@ mod tests {
 
         let leaving = addresses.register(mapped);
         let moving = [moving];
-        tokio::join!(addresses.drain(&moving), async move { leaving.moved().await });
+        tokio::join!(addresses.drain(&moving), async move { leaving.wait_until_moved().await });
         assert_eq!(start.elapsed(), DRAIN_TIMEOUT);
-        assert!(timeout(DRAIN_TIMEOUT, staying.moved()).await.is_err());
+        assert!(timeout(DRAIN_TIMEOUT, staying.wait_until_moved()).await.is_err());
     }
 }

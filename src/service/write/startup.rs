@@ -169,7 +169,7 @@ impl StartupFile {
 
     /// Frees the content if it is a second copy of `running`, and under 25 % of a small budget is left.
     fn release(&self, running: &Tree) -> Option<Tree> {
-        let budget = memory::budget().filter(|_| memory::is_frugal())?;
+        let budget = memory::budget().filter(|_| memory::has_small_budget())?;
         let is_in_the_way = |content: &mut Tree| {
             !content.root.known_equal(&running.root) && memory::free_bytes() < budget / 4
         };

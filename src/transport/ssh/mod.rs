@@ -308,7 +308,7 @@ impl<S: Service> Accepted<S> {
             handle = timeout(auth_timeout, authenticated) => handle,
             () = speaking => return,
             () = permit.closed() => return stream.close(),
-            () = address.moved() => return stream.close(),
+            () = address.wait_until_moved() => return stream.close(),
             () = shutdown.requested() => return stream.close(),
         };
         let Ok(handle) = handle else {
@@ -323,7 +323,7 @@ impl<S: Service> Accepted<S> {
             result = &mut connection => return report(source, result),
             () = permit.closed() => return stream.close(),
             () = stream.lingered() => return stream.close(),
-            () = address.moved() => {
+            () = address.wait_until_moved() => {
                 tracing::info!(%source, "closing a connection to a virtual address that moves");
                 let reason = "the address moves to another member: connect again".to_owned();
                 let told = async { tokio::join!(handle.disconnect(Disconnect::ByApplication, reason, String::new()), connection) };

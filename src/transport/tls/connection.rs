@@ -102,7 +102,7 @@ impl<S: Service> Protocol for TlsEndpoint<S> {
             let opened = tokio::select! {
                 opened = Box::pin(endpoint.handshake(&stream, source, &permit)) => opened,
                 () = permit.closed() => return stream.close(),
-                () = address.moved() => return stream.close(),
+                () = address.wait_until_moved() => return stream.close(),
                 () = shutdown.requested() => return stream.close(),
             };
             if let Some((tls, user)) = opened {
@@ -151,7 +151,7 @@ impl<S: Service> TlsEndpoint<S> {
             tokio::select! {
                 () = web(connection) => {}
                 () = permit.closed() => {}
-                () = address.moved() => {}
+                () = address.wait_until_moved() => {}
             }
         } else if let Some(certified) = certified {
             let user = certified.user.as_str();
@@ -166,7 +166,12 @@ impl<S: Service> TlsEndpoint<S> {
             let peer =
                 AuthenticatedClient { source_host, ..self.context.accounts.certified(&certified) };
             let connection =
-                Connection::new(peer, tls.clone(), tls, async move { address.moved().await });
+                Connection::new(
+                    peer,
+                    tls.clone(),
+                    tls,
+                    async move { address.wait_until_moved().await },
+                );
             if let Err(refusal) = Box::pin(self.context.service.serve(connection)).await {
                 tracing::debug!(%source, user, reason = refusal.0, "refused a session");
             }

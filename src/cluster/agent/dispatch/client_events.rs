@@ -164,7 +164,7 @@ impl Agent {
 
         self.ctx.core.evaluations.stop_candidate_edit(&mut self.ctx.core.effects, session);
 
-        let holds_locks = self.ctx.state.holders().any(|holder| holder == session);
+        let holds_locks = self.ctx.state.lock_holders().any(|holder| holder == session);
         let needs_entry = holds_locks || self.session.has_open_request(session);
         if needs_entry {
             let request = NewRequest::for_task(

@@ -181,7 +181,7 @@ impl Agent {
                 ctx.peers.settings.record_member_info(&mut ctx.core, from, &settings);
                 ctx.peers.settings.on_settings(from, settings);
             }
-            PeerMessage::ModelOffer { boot, mut offer, prospect } => {
+            PeerMessage::ModelOffer { boot, mut offer, forecast: prospect } => {
                 offer.prospect = Some(prospect);
                 ctx.view_is_stale |= ctx.switchover.record_offer(from, boot, *offer)
             }

@@ -19,7 +19,7 @@ use crate::limits::TX_QUEUE_MAX;
 use crate::logging;
 use crate::replication::candidate::lost_edits::{LossCause, LostEdits};
 use crate::replication::candidate::{
-    CandidateAtRaise, CandidateRequest, CandidateUpdate, SharedCandidate,
+    CandidateAtUpgrade, CandidateRequest, CandidateUpdate, SharedCandidate,
 };
 use crate::replication::entry::{AgentTask, Author, Body};
 use crate::replication::state::{LockTarget, State};
@@ -112,14 +112,14 @@ pub(super) fn is_candidate_obsolete(head: &State) -> bool {
 pub(super) fn candidate_at_level_raise(
     ctx: &AgentContext,
     level: FeatureLevel,
-) -> CandidateAtRaise {
+) -> CandidateAtUpgrade {
     let head = ctx.head.expect_state();
     if head.level >= ONE_CANDIDATE || level < ONE_CANDIDATE {
-        return CandidateAtRaise::default();
+        return CandidateAtUpgrade::default();
     }
 
     let raised = State { level, ..head.clone() };
-    CandidateAtRaise {
+    CandidateAtUpgrade {
         is_kept: ctx.shares_candidate_in(head) && ctx.shares_candidate_in(&raised),
         lost_edits: ctx.candidate_losses.logged_losses(head),
     }

@@ -155,10 +155,8 @@ impl LeaderRole {
         ctx: &mut AgentContext,
         request: LeaderRequest,
     ) {
-        let RequestContent::SharedCandidate(CandidateRequest::Edit {
-            edit,
-            is_tested: must_validate,
-        }) = request.content.clone()
+        let RequestContent::SharedCandidate(CandidateRequest::Edit { edit, must_validate }) =
+            request.content.clone()
         else {
             unreachable!("the caller has matched the content")
         };

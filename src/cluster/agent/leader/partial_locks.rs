@@ -97,7 +97,7 @@ pub(super) fn check_change(
     request: &LeaderRequest,
     change: &EvaluatedChange,
 ) -> Result<(), RequestError> {
-    if head.partial_locks.node_count() == 0 || request.header.author.passes_locks() {
+    if head.partial_locks.node_count() == 0 || request.header.author.bypasses_locks() {
         return Ok(());
     }
     let check = |paths: &[KeyPath], member: Option<&str>| {

@@ -220,7 +220,7 @@ impl LeaderRole {
         if self.is_in_progress(ctx, txid) {
             return;
         }
-        if head.outcomes.contains_key(&txid) || head.applied_requests.contains(&txid) {
+        if head.committed_txs.contains_key(&txid) || head.applied_requests.contains(&txid) {
             return;
         }
         let floor = self.term_state.lowest_open.get(&(txid.incarnation, txid.boot));
@@ -231,8 +231,8 @@ impl LeaderRole {
         let is_node_up = matches!(&request.content, RequestContent::Control(body)
             if matches!(**body, Control::NodeUp { .. }));
         let member = head.member(txid.incarnation);
-        let closed =
-            member.is_none_or(|member| member.boot.counter != txid.boot || txid.seq < member.floor);
+        let closed = member
+            .is_none_or(|member| member.boot.counter != txid.boot || txid.seq < member.seq_floor);
         if closed && !is_node_up {
             return self.conclude(
                 ctx,

@@ -50,7 +50,7 @@ impl PairController {
             ));
         };
 
-        if self.fence_test.is_some() || partner.tests_fence || self.failover.is_in_progress() {
+        if self.fence_test.is_some() || partner.is_testing_fence || self.failover.is_in_progress() {
             return Err(errors::in_use("a fence runs already".to_owned()));
         }
         if !self.fence.can_run() {

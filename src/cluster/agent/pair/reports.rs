@@ -8,7 +8,7 @@ use crate::limits::PAIR_REPORT_MS;
 use crate::logging;
 use crate::raft::is_leader_frame;
 use crate::replication::message::PeerMessage;
-use crate::replication::message::pair::{CardState, PairReport, YieldReason};
+use crate::replication::message::pair::{CardState, DemotionReason, PairReport};
 use crate::replication::message::shared::Serial;
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
@@ -52,7 +52,8 @@ impl PairReports {
 
         let number = self.last_sent.map_or(0, |sent| sent.serial.number.saturating_add(1));
         let serial = Serial { boot, number };
-        self.only_voter_since = card.decides_alone.then(|| self.only_voter_since.unwrap_or(serial));
+        self.only_voter_since =
+            card.leads_as_only_voter.then(|| self.only_voter_since.unwrap_or(serial));
 
         self.repeat_at = now.plus_ms(PAIR_REPORT_MS);
         self.last_sent = Some(PairReport {
@@ -137,7 +138,7 @@ impl PairController {
         }
 
         self.reports.has_reported = true;
-        if report.card.yield_reason == Some(YieldReason::Disk) {
+        if report.card.demotion_reason == Some(DemotionReason::Disk) {
             self.back_off.record_slow_partner();
         }
 
@@ -146,7 +147,7 @@ impl PairController {
         let reports = &mut self.reports;
         let is_later =
             reports.only_voter_since.is_some() && report.last_seen >= reports.only_voter_since;
-        if is_alone && report.card.decides_alone && is_later && !reports.is_split {
+        if is_alone && report.card.leads_as_only_voter && is_later && !reports.is_split {
             reports.is_split = true;
             logging::error!("split brain: both cards are active, and their data may differ");
         }
@@ -184,14 +185,14 @@ impl PairController {
         CardState {
             is_armed: self.is_armed(core),
             is_healthy: Self::is_healthy(core) && core.phase != Phase::Recovering,
-            fence: self.fence.health(),
+            fence_health: self.fence.health(),
             lacks_application: self.is_application_missing,
             lacks_interface: peers.vip_problem(core) == Some(HelperProblem::NoInterface),
-            yield_reason: self.demotion_reason(core, peers),
-            decides_alone: Self::leads_as_only_voter(core),
-            lets_partner_stop: self.may_partner_stop(core, peers),
+            demotion_reason: self.demotion_reason(core, peers),
+            leads_as_only_voter: Self::leads_as_only_voter(core),
+            may_partner_stop: self.may_partner_stop(core, peers),
             is_switching_models: core.switchover.is_decided(),
-            tests_fence: self.fence_test.is_some(),
+            is_testing_fence: self.fence_test.is_some(),
             fenced_boot: self.reports.fenced_boot,
             has_survived_fence: self.reports.has_survived_fence,
         }

@@ -5,7 +5,7 @@ use crate::agent::pair::PairController;
 use crate::agent::pair::other_member;
 use crate::agent::peers::Peers;
 use crate::limits::PAIRED_RETRY_MS;
-use crate::replication::message::pair::{CardState, FenceHealth, YieldReason};
+use crate::replication::message::pair::{CardState, DemotionReason, FenceHealth};
 use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::state::cluster::pair::{CardRole, FailoverObstacle, PairState};
@@ -90,7 +90,8 @@ impl PairController {
             } else {
                 self.partner_state(core, peers)
             };
-            let blames_disk = card.is_some_and(|card| card.yield_reason == Some(YieldReason::Disk));
+            let blames_disk =
+                card.is_some_and(|card| card.demotion_reason == Some(DemotionReason::Disk));
             let name = core.state.name_of(*learner).into();
             if blames_disk && !peers.disks_full(core).contains(learner) {
                 return Err(FailoverObstacle::SlowDisk(name));
@@ -121,8 +122,8 @@ impl PairController {
 }
 
 fn check_card(card: CardState, name: &str) -> Result<(), FailoverObstacle> {
-    let obstacle: fn(SmolStr) -> FailoverObstacle = match card.fence {
-        _ if card.yield_reason == Some(YieldReason::Stop) => FailoverObstacle::Stopping,
+    let obstacle: fn(SmolStr) -> FailoverObstacle = match card.fence_health {
+        _ if card.demotion_reason == Some(DemotionReason::Stop) => FailoverObstacle::Stopping,
         _ if card.is_armed && !card.is_healthy => FailoverObstacle::Unhealthy,
         FenceHealth::HelperDown => FailoverObstacle::Unattended,
         FenceHealth::Missing => FailoverObstacle::NoFence,

@@ -4,7 +4,7 @@ use crate::agent::core::Core;
 use crate::agent::pair::PairController;
 use crate::agent::peers::Peers;
 use crate::limits::DISK_SHORTAGE_MS;
-use crate::replication::message::pair::YieldReason;
+use crate::replication::message::pair::DemotionReason;
 use quorate_model::base::ids::Incarnation;
 
 impl PairController {
@@ -13,27 +13,27 @@ impl PairController {
         &self,
         core: &Core,
         peers: &Peers,
-    ) -> Option<YieldReason> {
+    ) -> Option<DemotionReason> {
         self.partner_in_pair(core)?;
 
         // A disk that is nearly full must not move the vote with each change.
         let is_full =
             self.disk_full_at.is_some_and(|at| core.now.monotonic.ms_since(at) < DISK_SHORTAGE_MS);
         if self.is_stopping {
-            Some(YieldReason::Stop)
+            Some(DemotionReason::Stop)
         } else if is_full || self.disk_speed.is_slow() {
-            Some(YieldReason::Disk)
+            Some(DemotionReason::Disk)
         } else {
-            self.partner_state(core, peers)?.tests_fence.then_some(YieldReason::FenceTest)
+            self.partner_state(core, peers)?.is_testing_fence.then_some(DemotionReason::FenceTest)
         }
     }
 
     /// Returns whether the partner of this leader should have no vote.
     pub(in crate::agent) fn must_demote_partner(&self, core: &Core, peers: &Peers) -> bool {
-        let reason = self.partner_state(core, peers).and_then(|card| card.yield_reason);
+        let reason = self.partner_state(core, peers).and_then(|card| card.demotion_reason);
 
         // If both stop, the leader keeps its vote, and can start without its partner.
-        reason == Some(YieldReason::Stop) || reason > self.demotion_reason(core, peers)
+        reason == Some(DemotionReason::Stop) || reason > self.demotion_reason(core, peers)
     }
 
     /// Returns whether a learner must wait for its vote, although it has caught up.
@@ -54,7 +54,7 @@ impl PairController {
     /// holds even for a partner that is slow, or whose health check fails.
     pub(in crate::agent) fn successor(&self, core: &Core, peers: &Peers) -> Option<Incarnation> {
         let partner = self.partner_in_pair(core).filter(|partner| peers.reaches(core, *partner))?;
-        let reason = self.partner_state(core, peers).and_then(|card| card.yield_reason);
+        let reason = self.partner_state(core, peers).and_then(|card| card.demotion_reason);
         let can_lead = !peers.has_diverged(partner) && !core.state.role_of(partner).stays_learner;
         (self.demotion_reason(core, peers) > reason && can_lead && !self.is_split())
             .then_some(partner)
@@ -78,7 +78,7 @@ impl PairController {
 
         // The partner may have given a learner its vote a moment ago.
         if !core.node.is_voter() {
-            return self.partner_state(core, peers).is_some_and(|card| !card.lets_partner_stop);
+            return self.partner_state(core, peers).is_some_and(|card| !card.may_partner_stop);
         }
 
         !core.node.is_only_voter() || self.successor(core, peers).is_some()
@@ -87,7 +87,7 @@ impl PairController {
     pub(super) fn may_partner_stop(&self, core: &Core, peers: &Peers) -> bool {
         let stops = self
             .partner_state(core, peers)
-            .is_some_and(|card| card.yield_reason == Some(YieldReason::Stop));
+            .is_some_and(|card| card.demotion_reason == Some(DemotionReason::Stop));
         stops && Self::leads_as_only_voter(core) && !core.node.has_pending_membership()
     }
 

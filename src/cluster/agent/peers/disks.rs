@@ -69,7 +69,7 @@ impl Peers {
             _ if voter == core.parameters.incarnation => !core.node.lacks_space(),
             // A member may also fall behind because it writes a large change.
             Some(FollowerState { free_space, .. }) => {
-                self.reaches(core, voter) && !(free_space.is_short && free_space.is_full())
+                self.reaches(core, voter) && !(free_space.is_lagging && free_space.is_full())
             }
             None => self.reaches(core, voter) && (core.node.is_leader() || !full.contains(&voter)),
         };

@@ -24,7 +24,7 @@ impl Peers {
     /// Sends `Stored` after a flush.
     pub(super) fn announce_stored(&mut self, core: &mut Core) {
         let is_on = core.rules.hold(Rule::StoredIsSent);
-        let Some(durable) = core.node.unannounced().filter(|_| is_on) else { return };
+        let Some(durable) = core.node.position_to_announce().filter(|_| is_on) else { return };
         if core.leading_term().is_none() {
             return;
         }

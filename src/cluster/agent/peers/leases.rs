@@ -53,7 +53,7 @@ impl Peers {
             confirmed: core.confirmed_commit_age(core.now),
             is_overloaded: condition.is_overloaded || condition.has_long_write,
             free_space: FreeSpace {
-                is_short: core.node.lacks_space() || cannot_read,
+                is_lagging: core.node.lacks_space() || cannot_read,
                 ..core.free_space
             },
             last_seen: self.leader_clock.filter(|(in_term, _)| *in_term == term),
@@ -116,7 +116,7 @@ impl Peers {
         is_behind: bool,
     ) {
         let now = core.now.monotonic;
-        let gets_lease = !keepalive.free_space.is_short && !is_behind;
+        let gets_lease = !keepalive.free_space.is_lagging && !is_behind;
         let Some(follower) = self.followers.get_mut(&from) else { return };
 
         // Even after an immediate answer, the next heartbeat has one: its time proves the next lease.

@@ -269,7 +269,7 @@ impl Peers {
     /// member has sent a keepalive lately.
     pub(super) fn low_free_space(&self, member: Incarnation) -> Option<FreeSpace> {
         let follower =
-            self.followers.get(&member).filter(|follower| follower.free_space.is_short)?;
+            self.followers.get(&member).filter(|follower| follower.free_space.is_lagging)?;
         (self.ticked_at.ms_since(follower.last_seen) < 10 * KEEPALIVE_MS)
             .then_some(follower.free_space)
     }

@@ -31,7 +31,7 @@ impl SessionRole {
         else {
             return;
         };
-        if ctx.state.member(txid.incarnation).is_none_or(|own| txid.seq < own.floor) {
+        if ctx.state.member(txid.incarnation).is_none_or(|own| txid.seq < own.seq_floor) {
             return;
         }
 

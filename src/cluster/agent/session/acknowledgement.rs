@@ -155,14 +155,14 @@ impl SessionRole {
     ) {
         let own = self.pending_ids();
         let decided = |txid: &TxId| {
-            ctx.state.outcomes.contains_key(txid) || ctx.state.applied_requests.contains(txid)
+            ctx.state.committed_txs.contains_key(txid) || ctx.state.applied_requests.contains(txid)
         };
         let decided: Vec<TxId> = own.into_iter().filter(decided).collect();
         let candidate = decided.iter().any(|txid| self.commits_candidate(*txid));
         self.sync_candidate(ctx, candidate);
         self.undo_ended_commit_in_candidate(ctx, ConfirmedCommitEnd::Unknown);
         for txid in decided {
-            let revision = ctx.state.outcomes.get(&txid).copied();
+            let revision = ctx.state.committed_txs.get(&txid).copied();
             if let Some(revision) = revision.filter(|revision| *revision > previous) {
                 self.log_commit(ctx, revision, Some(txid));
             }

@@ -289,7 +289,7 @@ impl SessionRole {
     /// Returns the answer to a committed request of this node.
     pub(super) fn success_answer(&mut self, ctx: &AgentContext, request: &LeaderRequest) -> Answer {
         if request.header.author == Author::Agent(AgentTask::InitialConfiguration)
-            && !ctx.state.outcomes.contains_key(&request.txid())
+            && !ctx.state.committed_txs.contains_key(&request.txid())
         {
             return Answer::Output(Vec::new());
         }
@@ -425,7 +425,7 @@ fn transaction_outcome(
             let txid: TxId = text
                 .parse()
                 .map_err(|()| errors::invalid_value("a transaction id has the form 2.5.17"))?;
-            if let Some(revision) = ctx.state.outcomes.get(&txid) {
+            if let Some(revision) = ctx.state.committed_txs.get(&txid) {
                 return Ok(committed(*revision));
             }
             // A change of the cluster creates no revision.
@@ -435,7 +435,7 @@ fn transaction_outcome(
             let member = ctx.state.member(txid.incarnation);
             let closed = member.is_none_or(|member| {
                 txid.boot < member.boot.counter
-                    || txid.boot == member.boot.counter && txid.seq < member.floor
+                    || txid.boot == member.boot.counter && txid.seq < member.seq_floor
             });
             Ok(other(if closed { "never-or-forgotten" } else { "open" }))
         }

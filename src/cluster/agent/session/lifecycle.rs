@@ -108,7 +108,7 @@ impl SessionRole {
             unconfirmed.map(|(id, _)| SessionKey { incarnation: own, boot, id: *id })
         });
         let mut left: Vec<SessionKey> =
-            ctx.state.holders().chain(unconfirmed).filter(is_leftover).collect();
+            ctx.state.lock_holders().chain(unconfirmed).filter(is_leftover).collect();
         left.sort_unstable();
         left.dedup();
         for session in left {

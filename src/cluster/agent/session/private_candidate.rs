@@ -150,7 +150,7 @@ pub(super) fn transaction_answer(
 ) -> Option<Answer> {
     request.session().filter(|_| !matches!(request.content, RequestContent::Control(_)))?;
     let (revision, confirms) =
-        (ctx.state.outcomes.get(&request.txid()).copied(), *confirms == Some(true));
+        (ctx.state.committed_txs.get(&request.txid()).copied(), *confirms == Some(true));
 
     let mut lines = ctx.state.history.iter().rev().take_while(|it| Some(it.revision) >= revision);
     let line = revision.and_then(|_| lines.find(|line| line.txid == Some(request.txid())));

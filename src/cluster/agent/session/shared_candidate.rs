@@ -49,10 +49,7 @@ impl SessionRole {
         let (shared, test_only) = match request {
             Request::EditConfig { test_option, edit, .. } => {
                 let must_validate = test_option == TestOption::TestOnly;
-                (
-                    CandidateRequest::Edit { edit: Arc::new(edit), is_tested: must_validate },
-                    must_validate,
-                )
+                (CandidateRequest::Edit { edit: Arc::new(edit), must_validate }, must_validate)
             }
             Request::DiscardChanges
             | Request::CopyConfig { source: ConfigSource::Datastore(Datastore::Running), .. } => {

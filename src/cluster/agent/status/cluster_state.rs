@@ -254,7 +254,7 @@ impl StatusSnapshot {
             logged_validators: state
                 .validators
                 .on_member(status.id)
-                .known
+                .registered
                 .keys()
                 .cloned()
                 .collect(),
@@ -294,7 +294,8 @@ impl StatusSnapshot {
             pair: self.pair.clone(),
             is_disk_slow: self.slowness.is_disk_slow,
             is_thread_slow: self.slowness.is_thread_slow,
-            exceeded_memory: Some(self.running_bytes_max).filter(|max| state.memory_bound > *max),
+            exceeded_memory: Some(self.running_bytes_max)
+                .filter(|max| state.memory_estimate > *max),
             exceeded_safe_memory: self.info.headroom.exceeded_limit,
             tokens: state.tokens.iter().map(|token| token.digest).collect(),
             history: history(state),

@@ -178,10 +178,10 @@ impl Core {
     pub(super) fn measure_running(&mut self) {
         self.info.headroom.measure_if_due(&self.state, self.parameters.memory);
 
-        let is_measured = self.info.measured_bytes == self.state.memory_bound;
-        if !is_measured && self.state.memory_bound > self.memory_for_running() {
-            self.state.memory_bound = self.state.measure_memory();
-            self.info.measured_bytes = self.state.memory_bound;
+        let is_measured = self.info.measured_bytes == self.state.memory_estimate;
+        if !is_measured && self.state.memory_estimate > self.memory_for_running() {
+            self.state.memory_estimate = self.state.measure_memory();
+            self.info.measured_bytes = self.state.memory_estimate;
             // The previews still have the estimate.
             self.previews.clear();
         }

@@ -126,7 +126,7 @@ impl Agent {
                 .served(&self.ctx.state, self.ctx.applied)
                 .followed_by(schema_id),
             last: self.ctx.node.last_position(),
-            vacated: self.ctx.peers.virtual_ip.vacated_term_at_exit(),
+            vacated_term: self.ctx.peers.virtual_ip.vacated_term_at_exit(),
         };
         for to in self.ctx.peers.connected() {
             if self.ctx.switchover.peer_offers.get(*to).is_some() {

@@ -236,7 +236,7 @@ impl Agent {
     /// Answers the clients, and ends this agent for a start with other models.
     fn switch_models(
         &mut self,
-        SwitchOrder { models, last, vacated: vacated_term }: SwitchOrder,
+        SwitchOrder { models, last, vacated_term }: SwitchOrder,
         was_leader: bool,
     ) {
         let is_applied = self.ctx.applied >= last.index || !self.ctx.rules.hold(Rule::SwitchDrains);

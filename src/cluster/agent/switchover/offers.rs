@@ -53,7 +53,7 @@ impl OfferExchange {
         let message = || PeerMessage::ModelOffer {
             boot,
             offer: Box::new(offer.clone()),
-            prospect: offer.prospect.clone().unwrap_or_default(),
+            forecast: offer.prospect.clone().unwrap_or_default(),
         };
         let due = receivers.filter(|to| self.sent_to.insert(*to));
         due.map(|to| ToPeer { to, message: message() }).collect()

@@ -41,7 +41,7 @@ impl Core {
     /// Handles an entry that has changed the state from `before`.
     pub(in crate::agent) fn track_candidate_losses(&mut self, before: &State, body: &Body) {
         self.track_level_raise(before);
-        self.candidate_losses.logged_edits.follow(before, body);
+        self.candidate_losses.logged_edits.apply_entry(before, body);
 
         if let (Some(shared), None) = (&before.candidate, &self.state.candidate)
             && let LostEdits::Unnoticed(cause) = self.state.lost_edits
@@ -59,7 +59,7 @@ impl Core {
             }
         };
         if is_followed && self.shares_candidate() {
-            self.candidate_losses.own_edits.follow(before, body);
+            self.candidate_losses.own_edits.apply_entry(before, body);
         }
     }
 

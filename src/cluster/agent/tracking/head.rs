@@ -90,7 +90,7 @@ impl Head {
     pub(in crate::agent) fn has_outcome(&self, txid: TxId) -> bool {
         let head = self.state();
         head.is_some_and(|head| {
-            head.outcomes.contains_key(&txid) || head.applied_requests.contains(&txid)
+            head.committed_txs.contains_key(&txid) || head.applied_requests.contains(&txid)
         })
     }
 

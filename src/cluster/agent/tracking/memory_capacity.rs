@@ -32,7 +32,7 @@ impl MemoryHeadroom {
     }
 
     pub(in crate::agent) fn measure_if_due(&mut self, state: &State, memory: MemoryShares) {
-        let Some(safe) = memory.safe_configuration().filter(|safe| state.memory_bound > *safe)
+        let Some(safe) = memory.safe_configuration().filter(|safe| state.memory_estimate > *safe)
         else {
             *self = Self::default();
             return;

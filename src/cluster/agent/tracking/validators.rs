@@ -45,7 +45,7 @@ impl OwnValidators {
         let registered = if member == own_id {
             &self.registered
         } else {
-            &state.validators.on_member(member).known
+            &state.validators.on_member(member).registered
         };
         registered.iter().filter(|(name, _)| !self.retired_validators.contains(*name))
     }
@@ -78,7 +78,8 @@ impl OwnValidators {
                 name: (*name).clone(),
                 is_known: registered.contains(name),
                 is_required: participants.iter().any(|participant| {
-                    participant.kind == ParticipantKind::Requirement && participant.name == **name
+                    participant.kind == ParticipantKind::RequiredApplication
+                        && participant.name == **name
                 }),
                 is_released: released.contains(name),
             }));
@@ -161,7 +162,9 @@ impl AgentContext {
         }
 
         if !may_release_required
-            && matching.iter().any(|participant| participant.kind == ParticipantKind::Requirement)
+            && matching
+                .iter()
+                .any(|participant| participant.kind == ParticipantKind::RequiredApplication)
         {
             let rpc = self.schema.rpc(Some(NAMESPACE), "release-application").found();
             return Err(errors::release_of_required(rpc));
@@ -187,7 +190,7 @@ impl AgentContext {
 
     /// Returns whether the log has the options of an application of this node, as far as it can.
     pub(in crate::agent) fn is_log_up_to_date(&self, name: &str) -> bool {
-        let logged = &self.state.validators.on_member(self.parameters.incarnation).known;
+        let logged = &self.state.validators.on_member(self.parameters.incarnation).registered;
         let options = self.parameters.validators.registered.get(name);
         self.state.level < KNOWN_VALIDATORS || options.is_none() || options == logged.get(name)
     }
@@ -198,7 +201,7 @@ impl AgentContext {
             return;
         }
 
-        let status = ValidatorStatus { name: name.to_owned(), is_back: is_responsive };
+        let status = ValidatorStatus { name: name.to_owned(), is_responsive };
         match self.node.leader() {
             Some(leader) if leader == self.parameters.incarnation => {
                 self.own_validator_statuses.push(status)

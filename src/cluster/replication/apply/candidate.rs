@@ -1,12 +1,12 @@
 //! Applies the log entries that change the candidate of the cluster (PROTOCOL Q1 to Q8).
 
-use super::{Applied, Effect, is_closed, origin_name};
+use super::{Applied, Effect, deduplicate, origin_name};
 use crate::level::ONE_CANDIDATE;
 use crate::replication::candidate::editors::Editor;
 use crate::replication::candidate::lost_edits::{LossCause, LostEdits};
 use crate::replication::candidate::rollback::{PendingCommitId, UndoneCommit};
 use crate::replication::candidate::step::{CandidateStep, ExplicitForm, StepBase};
-use crate::replication::candidate::{CandidateAtRaise, CandidateUpdate};
+use crate::replication::candidate::{CandidateAtUpgrade, CandidateUpdate};
 use crate::replication::confirmed_commit::ConfirmedCommit;
 use crate::replication::entry::RequestHeader;
 use crate::replication::state::{LockTarget, State};
@@ -21,25 +21,25 @@ pub(in crate::replication) fn edit_candidate(
     state: &mut State,
     request: &RequestHeader,
     step: Option<&CandidateStep>,
-    own: &Schema,
+    own_schema: &Schema,
 ) -> Applied {
-    apply_step(state, request, step, ExplicitForm::Tree, own)
+    apply_step(state, request, step, ExplicitForm::Tree, own_schema)
 }
 
-/// Applies `Body::CandidateUpdate`. `LostEdits::follow` does the rest.
+/// Applies `Body::CandidateUpdate`. `LostEdits::apply_entry` does the rest.
 pub(in crate::replication) fn update_candidate(
     state: &mut State,
     request: &RequestHeader,
     update: &CandidateUpdate,
-    own: &Schema,
+    own_schema: &Schema,
 ) -> Applied {
     if let CandidateUpdate::Edit { member, step } = update {
         let moved = state.candidate.as_ref().map(|shared| shared.moved_to(&state.running, member));
         state.candidate = moved.map(Arc::new);
-        return apply_step(state, request, Some(step), ExplicitForm::Difference, own);
+        return apply_step(state, request, Some(step), ExplicitForm::Difference, own_schema);
     }
 
-    if is_closed(state, request) {
+    if deduplicate(state, request) {
         return Applied::Duplicate;
     }
     if *update == CandidateUpdate::Evict {
@@ -54,16 +54,16 @@ fn apply_step(
     request: &RequestHeader,
     step: Option<&CandidateStep>,
     form: ExplicitForm,
-    own: &Schema,
+    own_schema: &Schema,
 ) -> Applied {
-    if is_closed(state, request) {
+    if deduplicate(state, request) {
         return Applied::Duplicate;
     }
     let Some(session) = request.session().filter(|session| state.is_alive(*session)) else {
         return Applied::Void;
     };
 
-    let schema = state.models(own);
+    let schema = state.models(own_schema);
     let earlier = state.candidate.as_deref();
     let base = StepBase { schema, running: &state.running, earlier, form };
     let mut edited = match step.map(|step| step.apply(base)).transpose() {
@@ -87,9 +87,12 @@ fn apply_step(
 }
 
 /// Keeps or empties the candidate, when the cluster reaches the feature level `ONE_CANDIDATE` (Q8).
-pub(in crate::replication) fn follow_level_raise(state: &mut State, decided: CandidateAtRaise) {
-    state.lost_edits = decided.lost_edits;
-    if decided.is_kept {
+pub(in crate::replication) fn adjust_candidate_to_level(
+    state: &mut State,
+    decision: CandidateAtUpgrade,
+) {
+    state.lost_edits = decision.lost_edits;
+    if decision.is_kept {
         return;
     }
 
@@ -105,12 +108,12 @@ pub(in crate::replication) fn follow_level_raise(state: &mut State, decided: Can
 }
 
 /// Takes a commit that has just been undone out of the candidate (Q4).
-/// `tried` is the content of running before the rollback.
-pub(in crate::replication) fn follow_rollback(
+/// `undone_running` is the content of running before the rollback.
+pub(in crate::replication) fn roll_back_candidate(
     state: &mut State,
     undone: &ConfirmedCommit,
-    tried: &Running,
-    own: &Schema,
+    undone_running: &Running,
+    own_schema: &Schema,
 ) {
     let Some(shared) = state.candidate.as_deref().filter(|_| state.level >= CONVERGENCE) else {
         return;
@@ -123,14 +126,15 @@ pub(in crate::replication) fn follow_rollback(
         revision: state.revision,
         running,
     };
-    shared.rollback.undo(state.models(own), &mut shared.candidate, &undoing);
+    shared.rollback.undo(state.models(own_schema), &mut shared.candidate, &undoing);
 
     // The author's commit would bring back the undone one without the data of other members.
-    let is_foreign_change =
-        |name: &SmolStr| *name != shared.member && tried.local(name) != state.running.local(name);
+    let is_foreign_change = |name: &SmolStr| {
+        *name != shared.member && undone_running.local(name) != state.running.local(name)
+    };
     if state.level >= ONE_CANDIDATE
         && shared.rollback.author().is_some_and(|author| state.is_alive(author))
-        && tried.owners().chain(state.running.owners()).any(is_foreign_change)
+        && undone_running.owners().chain(state.running.owners()).any(is_foreign_change)
     {
         state.candidate = None;
         state.lost_edits = LostEdits::Unnoticed(LossCause::Undone);

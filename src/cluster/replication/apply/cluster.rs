@@ -1,14 +1,14 @@
 //! Applies log entries that change the cluster itself: its identity, join tokens, policy, feature
 //! level and members (PROTOCOL A6).
 
-use super::candidate::follow_level_raise;
+use super::candidate::adjust_candidate_to_level;
 use super::sessions::release_session;
 use super::{
-    Applied, Effect, add_history_note, add_history_note_from, forget_applied_requests,
-    initial_access_rules, is_closed, member_mut, origin_name,
+    Applied, Effect, add_history_note, add_history_note_from, deduplicate, forget_applied_requests,
+    initial_access_rules, member_mut, origin_name,
 };
 use crate::level::{FeatureLevel, ONE_CANDIDATE};
-use crate::replication::candidate::CandidateAtRaise;
+use crate::replication::candidate::CandidateAtUpgrade;
 use crate::replication::entry::{MemberChange, RequestHeader, Toggle};
 use crate::replication::limits::TOKENS_MAX;
 use crate::replication::state::history_marks;
@@ -31,7 +31,7 @@ pub(in crate::replication) fn init_cluster(
     cluster_identity: &ClusterIdentity,
     address: &str,
 ) -> Applied {
-    if is_closed(state, request) {
+    if deduplicate(state, request) {
         return Applied::Duplicate;
     }
     let [member] = state.members.as_mut_slice() else { return Applied::Void };
@@ -51,7 +51,7 @@ pub(in crate::replication) fn add_token(
     token: &Token,
     is_learner: bool,
 ) -> Applied {
-    if is_closed(state, request) {
+    if deduplicate(state, request) {
         return Applied::Duplicate;
     }
     if state.cluster_identity.is_none() {
@@ -70,7 +70,7 @@ pub(in crate::replication) fn set_policy(
     request: &RequestHeader,
     policy: Policy,
 ) -> Applied {
-    if is_closed(state, request) {
+    if deduplicate(state, request) {
         return Applied::Duplicate;
     }
     state.policy = policy;
@@ -84,7 +84,7 @@ pub(in crate::replication) fn set_site(
     request: &RequestHeader,
     site: VotingSite,
 ) -> Applied {
-    if is_closed(state, request) {
+    if deduplicate(state, request) {
         return Applied::Duplicate;
     }
     state.applied_requests.insert(request.txid);
@@ -98,7 +98,7 @@ pub(in crate::replication) fn set_host_keys(
     request: &RequestHeader,
     keys: &Arc<HostKeys>,
 ) -> Applied {
-    if is_closed(state, request) {
+    if deduplicate(state, request) {
         return Applied::Duplicate;
     }
     state.host_keys = Some(Arc::clone(keys));
@@ -115,7 +115,7 @@ pub(in crate::replication) fn set_toggle(
     request: &RequestHeader,
     toggle: Toggle,
 ) -> Applied {
-    if is_closed(state, request) {
+    if deduplicate(state, request) {
         return Applied::Duplicate;
     }
     let comment = match toggle {
@@ -141,10 +141,10 @@ pub(in crate::replication) fn raise_level(
     state: &mut State,
     request: &RequestHeader,
     level: FeatureLevel,
-    candidate: CandidateAtRaise,
+    candidate: CandidateAtUpgrade,
     schema: &Schema,
 ) -> Applied {
-    if is_closed(state, request) {
+    if deduplicate(state, request) {
         return Applied::Duplicate;
     }
     if level <= state.level {
@@ -155,7 +155,7 @@ pub(in crate::replication) fn raise_level(
         effect.revision = Some(state.push_revision(tree.into(), 0));
     }
     if state.level < ONE_CANDIDATE && level >= ONE_CANDIDATE {
-        follow_level_raise(state, candidate);
+        adjust_candidate_to_level(state, candidate);
     }
     // Members that were removed at an earlier level know the seed, and so the key for cookies.
     if std::mem::replace(&mut state.level, level) < WEB_LOGINS {
@@ -173,7 +173,7 @@ pub(in crate::replication) fn change_members(
     change: &MemberChange,
     rules: Rules,
 ) -> Applied {
-    if is_closed(state, request) {
+    if deduplicate(state, request) {
         return Applied::Duplicate;
     }
     // A member can remove itself. Afterwards, its name is not known any more.
@@ -256,7 +256,7 @@ fn remove_member(
     effect: &mut Effect,
 ) {
     let is_its_session = |session: &SessionKey| session.incarnation == incarnation;
-    let lost: Vec<SessionKey> = state.holders().filter(is_its_session).collect();
+    let lost: Vec<SessionKey> = state.lock_holders().filter(is_its_session).collect();
     for session in lost {
         release_session(state, session, &request.user, request.at, effect);
     }

@@ -1,6 +1,6 @@
 //! Applies log entries that change which data are node-local, and whose they are (PROTOCOL D2, D6).
 
-use super::{Applied, ApplyContext, Effect, add_history_note, is_closed};
+use super::{Applied, ApplyContext, Effect, add_history_note, deduplicate};
 use crate::level::ONE_CANDIDATE;
 use crate::replication::entry::{LayoutChange, RequestHeader};
 use crate::replication::state::{HistoryRecord, State};
@@ -20,7 +20,7 @@ pub(in crate::replication) fn change_layout(
     change: &LayoutChange,
     ctx: ApplyContext<'_>,
 ) -> Applied {
-    if is_closed(state, request) {
+    if deduplicate(state, request) {
         return Applied::Duplicate;
     }
     let (schema, mut running) = (state.models(ctx.schema), state.running.clone());

@@ -7,7 +7,7 @@ pub(super) mod layout;
 pub mod models;
 pub(super) mod sessions;
 
-use self::candidate::{edit_candidate, follow_rollback, update_candidate};
+use self::candidate::{edit_candidate, roll_back_candidate, update_candidate};
 use self::cluster::{
     add_token, change_members, init_cluster, raise_level, set_host_keys, set_policy, set_site,
     set_toggle,
@@ -103,7 +103,7 @@ pub fn apply(
     if !rules.hold(Rule::FirstOutcomeStands)
         && let Some(request) = entry.body.request()
     {
-        next.outcomes.remove(&request.txid);
+        next.committed_txs.remove(&request.txid);
         next.applied_requests.remove(&request.txid);
     }
     let applied = if entry.term == position.term || !rules.hold(Rule::OwnTerm) {
@@ -116,10 +116,10 @@ pub fn apply(
         && !entry.body.confirms()
         && rules.hold(Rule::UndoLeavesCandidate)
     {
-        follow_rollback(&mut next, pending, &state.running, ctx.schema);
+        roll_back_candidate(&mut next, pending, &state.running, ctx.schema);
     }
     if state.level >= ONE_CANDIDATE && rules.hold(Rule::LossIsReported) {
-        next.lost_edits.follow(state, &entry.body);
+        next.lost_edits.apply_entry(state, &entry.body);
     }
     let models = next.previous_schema.as_deref().unwrap_or(ctx.schema);
     next.kept_revisions.spill_oldest(models);
@@ -216,10 +216,10 @@ fn apply_body(
 pub(super) fn initial_access_rules(
     state: &State,
     level: FeatureLevel,
-    own: &Schema,
+    own_schema: &Schema,
 ) -> Option<Tree> {
     let begins = state.level < ACCESS_RULES && level >= ACCESS_RULES;
-    begins.then(|| with_first_rules(state.models(own), &state.running.shared)).flatten()
+    begins.then(|| with_first_rules(state.models(own_schema), &state.running.shared)).flatten()
 }
 
 /// Returns the next block of session-ids. It is empty if no ids are left.
@@ -257,19 +257,19 @@ fn node_up(state: &mut State, body: &Body) -> Applied {
     let known = state.member(incarnation).map(|member| (member.address.clone(), member.key));
     // If there is no other member, the key in the entry replaces the known one, because the member
     // may have lost its earlier key.
-    let is_alone = state.members.iter().all(|member| member.incarnation == incarnation);
+    let is_only_member = state.members.iter().all(|member| member.incarnation == incarnation);
     let (known_address, known_key) = known.unwrap_or_default();
     let address = if address.is_empty() { known_address } else { address.as_str().into() };
     let member = Member {
         incarnation,
         name: name.as_str().into(),
         address,
-        key: if is_alone { *key } else { known_key },
+        key: if is_only_member { *key } else { known_key },
         boot,
         newest_level: FeatureLevel::default(),
         is_up: true,
         node_up_number: number,
-        floor: 0,
+        seq_floor: 0,
         ended_sessions: imbl::OrdMap::new(),
         id_blocks: Arc::new(vec![session_ids.start]),
         session_ids,
@@ -309,7 +309,7 @@ fn node_down(state: &mut State, incarnation: Incarnation, boot: u64, at: WallTim
     }
     member.is_up = false;
     let lost: Vec<SessionKey> =
-        state.holders().filter(|session| session.is_of(incarnation, boot)).collect();
+        state.lock_holders().filter(|session| session.is_of(incarnation, boot)).collect();
     let mut effect = Effect::default();
     for session in lost {
         if let Some(member) = member_mut(state, incarnation) {
@@ -378,9 +378,9 @@ pub(super) fn add_history_note_from(
 
 /// Returns true if the transaction has an outcome or is closed (A2). Otherwise raises the floor of
 /// its origin.
-pub(super) fn is_closed(state: &mut State, request: &RequestHeader) -> bool {
+pub(super) fn deduplicate(state: &mut State, request: &RequestHeader) -> bool {
     let txid = request.txid;
-    if state.outcomes.contains_key(&txid) || state.applied_requests.contains(&txid) {
+    if state.committed_txs.contains_key(&txid) || state.applied_requests.contains(&txid) {
         return true;
     }
     let Some(member) =
@@ -388,11 +388,11 @@ pub(super) fn is_closed(state: &mut State, request: &RequestHeader) -> bool {
     else {
         return true;
     };
-    if member.boot.counter != txid.boot || txid.seq < member.floor {
+    if member.boot.counter != txid.boot || txid.seq < member.seq_floor {
         return true;
     }
-    if member.floor < request.lowest_open {
-        member.floor = request.lowest_open;
+    if member.seq_floor < request.lowest_open {
+        member.seq_floor = request.lowest_open;
         if !member.ended_sessions.is_empty() {
             let is_open = |(_, closed_by): &(_, Option<u64>)| {
                 closed_by.is_none_or(|seq| seq >= request.lowest_open)
@@ -427,15 +427,15 @@ fn apply_decision(
     let ctx = ApplyContext { schema, ..ctx };
     let request = &decision.request;
     let rules = ctx.rules;
-    if is_closed(state, request) {
+    if deduplicate(state, request) {
         return Applied::Duplicate;
     }
-    let holds = (state.revision == decision.base || !rules.hold(Rule::BaseRevision))
+    let is_valid = (state.revision == decision.base || !rules.hold(Rule::BaseRevision))
         && state.schema_id == decision.schema_id
         && request.session().is_none_or(|session| state.is_alive(session))
         && locks_allow(state, decision, rules)
         && confirmed_step_applies(state, decision.confirmed.as_ref(), rules);
-    if !holds {
+    if !is_valid {
         return Applied::Void;
     }
     // The proposer led in the term of this entry and had applied the same entries. So if the data
@@ -467,8 +467,8 @@ fn apply_decision(
     if decision.empties_candidate && rules.hold(Rule::CommitEmpties) {
         state.candidate = None;
     }
-    if let Some(named) = &request.transaction {
-        state.idempotency_keys.insert(&request.user, named, state.revision, state.time);
+    if let Some(keyed) = &request.transaction {
+        state.idempotency_keys.insert(&request.user, keyed, state.revision, state.time);
     }
     // The history forgets its oldest lines, even if their origins have not closed the requests yet.
     // So `applied_requests` also has the txid, until the floor removes it.
@@ -492,14 +492,15 @@ fn apply_decision(
 fn locks_allow(state: &State, decision: &Decision, rules: Rules) -> bool {
     let Author::Session(session) = decision.request.author else {
         let is_free = state.lock(LockTarget::Running).is_none();
-        return decision.request.author.passes_locks()
+        return decision.request.author.bypasses_locks()
             || decision.request.author.is_provisional() && is_free;
     };
-    let own = decision.held_locks.iter().all(|(target, fence)| {
+    let has_locks = decision.held_locks.iter().all(|(target, fence)| {
         state.lock(*target).is_some_and(|lock| lock.session == session && lock.fence == *fence)
     });
-    let allowed = own && state.lock(LockTarget::Running).is_none_or(|lock| lock.session == session);
-    allowed || !rules.hold(Rule::LockFences)
+    let is_allowed =
+        has_locks && state.lock(LockTarget::Running).is_none_or(|lock| lock.session == session);
+    is_allowed || !rules.hold(Rule::LockFences)
 }
 
 fn confirmed_step_applies(state: &State, step: Option<&ConfirmedStep>, rules: Rules) -> bool {

@@ -45,14 +45,15 @@ pub(in crate::replication) fn change_models(
     data: Option<&ConvertedData>,
     ctx: ApplyContext<'_>,
 ) -> Applied {
-    let own = ctx.schema;
+    let own_schema = ctx.schema;
     // If this node does not have these modules, it reads the data with its own ones.
-    let next = match own.schema_id == schema_id {
+    let next = match own_schema.schema_id == schema_id {
         true => None,
-        false => own.earlier_models().into_iter().find(|it| it.schema_id == schema_id),
+        false => own_schema.earlier_models().into_iter().find(|it| it.schema_id == schema_id),
     };
     let previous_schema = std::mem::replace(&mut state.previous_schema, next.clone());
-    let (from, to) = (previous_schema.as_deref().unwrap_or(own), next.as_deref().unwrap_or(own));
+    let (from, to) =
+        (previous_schema.as_deref().unwrap_or(own_schema), next.as_deref().unwrap_or(own_schema));
     let mut effect = Effect::default();
     let changed = match data {
         Some(data) => replace_running(state, data, ctx.result, to).map(|before| {
@@ -77,15 +78,15 @@ pub(in crate::replication) fn change_models(
 fn replace_running(
     state: &mut State,
     data: &ConvertedData,
-    known: Option<&Tree>,
+    decoded: Option<&Tree>,
     schema: &Schema,
 ) -> Result<Running, String> {
     let seed = state.running.shared.seed;
-    let shared = known.cloned().map_or_else(|| decode_tree(&data.tree, schema, seed), Ok)?;
+    let shared = decoded.cloned().map_or_else(|| decode_tree(&data.tree, schema, seed), Ok)?;
     state.running = data.local.join_with_shared(shared, schema)?;
     state.undo_confirmed();
     state.kept_revisions.keep_newest(0);
-    state.memory_bound = usize::MAX;
+    state.memory_estimate = usize::MAX;
     state.revision = Revision(state.revision.0.saturating_add(1));
     state.push_history(HistoryRecord {
         number: 0,
@@ -143,14 +144,14 @@ impl State {
         self.measure_memory() + base_bytes + self.kept_revisions.rebuilding_bytes()
     }
 
-    /// Returns the schema whose numbers the trees have, on a node with the schema `own`.
-    pub fn models<'a>(&'a self, own: &'a Schema) -> &'a Schema {
-        self.previous_schema.as_deref().unwrap_or(own)
+    /// Returns the schema whose numbers the trees have, on a node with the schema `own_schema`.
+    pub fn models<'a>(&'a self, own_schema: &'a Schema) -> &'a Schema {
+        self.previous_schema.as_deref().unwrap_or(own_schema)
     }
 
     /// Like `models`, but returns a shared reference.
-    pub fn shared_models(&self, own: &Arc<Schema>) -> Arc<Schema> {
-        Arc::clone(self.previous_schema.as_ref().unwrap_or(own))
+    pub fn shared_models(&self, own_schema: &Arc<Schema>) -> Arc<Schema> {
+        Arc::clone(self.previous_schema.as_ref().unwrap_or(own_schema))
     }
 }
 

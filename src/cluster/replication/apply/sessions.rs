@@ -1,6 +1,6 @@
 //! Applies locks, unlocks and ends of sessions (PROTOCOL A4, A5).
 
-use super::{Applied, Effect, Position, is_closed};
+use super::{Applied, Effect, Position, deduplicate};
 use crate::replication::entry::RequestHeader;
 use crate::replication::state::{HistoryRecord, Lock, LockTarget, State};
 use quorate_model::base::ids::{SessionKey, TxId};
@@ -19,14 +19,15 @@ pub(in crate::replication) fn lock(
     request: &RequestHeader,
     target: LockTarget,
 ) -> Applied {
-    if is_closed(state, request) {
+    if deduplicate(state, request) {
         return Applied::Duplicate;
     }
     let Some(session) = request.session().filter(|session| state.is_alive(*session)) else {
         return Applied::Void;
     };
-    let foreign = state.confirmed.as_ref().is_some_and(|pending| pending.owner != session);
-    let is_in_use = foreign || state.partial_locks.iter().next().is_some();
+    let has_foreign_commit =
+        state.confirmed.as_ref().is_some_and(|pending| pending.owner != session);
+    let is_in_use = has_foreign_commit || state.partial_locks.iter().next().is_some();
     if state.lock(target).is_some() || (is_in_use && target == LockTarget::Running) {
         return Applied::Void;
     }
@@ -46,7 +47,7 @@ pub(in crate::replication) fn unlock(
     request: &RequestHeader,
     target: LockTarget,
 ) -> Applied {
-    if is_closed(state, request) {
+    if deduplicate(state, request) {
         return Applied::Duplicate;
     }
     let held = state.lock(target).is_some_and(|lock| Some(lock.session) == request.session());
@@ -63,9 +64,9 @@ pub(in crate::replication) fn partial_lock_step(
     state: &mut State,
     request: &RequestHeader,
     step: &PartialStep<NamedPath>,
-    own: &Schema,
+    own_schema: &Schema,
 ) -> Applied {
-    if is_closed(state, request) {
+    if deduplicate(state, request) {
         return Applied::Duplicate;
     }
     let Some(session) = request.session().filter(|session| state.is_alive(*session)) else {
@@ -79,7 +80,8 @@ pub(in crate::replication) fn partial_lock_step(
                 user: request.user.clone(),
                 at: request.at,
             };
-            let nodes = paths.iter().filter_map(|it| it.resolve(state.models(own))).collect();
+            let nodes =
+                paths.iter().filter_map(|it| it.resolve(state.models(own_schema))).collect();
             state.partial_locks.grant(PartialLock { grant, nodes });
         }
         PartialStep::Unlock(id) => state.partial_locks.release(*id),
@@ -111,7 +113,7 @@ pub(in crate::replication) fn session_end(
     request: &RequestHeader,
     session: SessionKey,
 ) -> Applied {
-    if is_closed(state, request) {
+    if deduplicate(state, request) {
         return Applied::Duplicate;
     }
     if !mark_ended(state, request.txid, session) {

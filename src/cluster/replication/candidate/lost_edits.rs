@@ -79,7 +79,7 @@ impl LostEdits {
     }
 
     /// Follows the candidate of the cluster through an entry that has taken effect on `before`.
-    pub(crate) fn follow(&mut self, before: &State, body: &Body) {
+    pub(crate) fn apply_entry(&mut self, before: &State, body: &Body) {
         let had_edits = || {
             before.candidate.as_ref().is_some_and(|shared| shared.visible_to(None).is_modified())
         };

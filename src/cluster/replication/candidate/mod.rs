@@ -118,7 +118,7 @@ impl SharedCandidate {
 pub enum CandidateRequest {
     Edit {
         edit: Arc<Edit>,
-        is_tested: bool,
+        must_validate: bool,
     },
     Discard,
     Lock,
@@ -145,7 +145,7 @@ pub enum CandidateUpdate {
 
 /// The leader's decision on the candidate, in the entry that reaches `ONE_CANDIDATE` (Q8).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CandidateAtRaise {
+pub struct CandidateAtUpgrade {
     /// True if the leader uses the logged candidate both before and afterwards.
     pub(crate) is_kept: bool,
     /// The edits that the candidate has lost before. Until then, members need not agree on them.

@@ -126,10 +126,10 @@ impl RollbackState {
     }
 
     /// Takes an undone commit out of the candidate, if its base contains it. Doing it twice is harmless.
-    pub(crate) fn undo(&mut self, schema: &Schema, edited: &mut Candidate, undoing: &UndoneCommit) {
-        let UndoneCommit { commit, revision, running } = undoing;
-        let is_concerned = commit.is_in_base_of(edited) && edited.base_revision() < *revision;
-        if !is_concerned || self.author().is_some() {
+    pub(crate) fn undo(&mut self, schema: &Schema, edited: &mut Candidate, undone: &UndoneCommit) {
+        let UndoneCommit { commit, revision, running } = undone;
+        let is_affected = commit.is_in_base_of(edited) && edited.base_revision() < *revision;
+        if !is_affected || self.author().is_some() {
             return;
         }
 

@@ -17,15 +17,15 @@ pub enum SeedState {
 
 /// The answers of the seeds in the last round of queries.
 #[derive(Debug, Default)]
-pub struct Founding {
-    last: Vec<SeedState>,
+pub struct FoundingCheck {
+    last_round: Vec<SeedState>,
 }
 
-impl Founding {
+impl FoundingCheck {
     /// Takes the answers of the next round, in the order of the seeds, and returns whether this node founds.
     /// Two equal rounds prove that all seeds were without data at the same moment.
     pub fn should_found(&mut self, round: &[SeedState], rules: Rules) -> bool {
-        let is_repeated = std::mem::replace(&mut self.last, round.to_vec()) == round;
+        let is_repeated = std::mem::replace(&mut self.last_round, round.to_vec()) == round;
         let is_empty = |seed: &&SeedState| match seed {
             SeedState::Own | SeedState::Empty(_) => true,
             SeedState::Called(_) => !rules.hold(Rule::CallStopsFounding),
@@ -41,11 +41,11 @@ impl Founding {
 #[cfg(test)]
 mod tests {
     use super::SeedState::{Called, Empty, Member, Own, Unknown};
-    use super::{Founding, Rules};
+    use super::{FoundingCheck, Rules};
 
     #[test]
     fn only_the_first_seed_founds_and_only_after_two_equal_rounds_without_data() {
-        let mut founding = Founding::default();
+        let mut founding = FoundingCheck::default();
         for (round, expected) in [
             ([Own, Empty(1), Empty(2)], true),
             ([Own, Empty(1), Empty(3)], true),

@@ -1,6 +1,6 @@
 //! The first state of a new lineage, after a takeover or a restore (PROTOCOL T5, T6).
 
-use crate::replication::apply::candidate::follow_rollback;
+use crate::replication::apply::candidate::roll_back_candidate;
 use crate::replication::limits::{FOLLOWER_TOKEN_S, REVISION_JUMP};
 use crate::replication::state::validators::forget_removed_members_validators;
 use crate::replication::state::web_logins::withdraw_cookie_key;
@@ -44,10 +44,11 @@ impl Takeover {
     /// stay. All locks end, and a commit that was not confirmed is undone.
     pub(crate) fn first_state(&self, mut state: State, schema: &Schema, rules: Rules) -> State {
         // The last entries of the survivor can contain its own removal.
-        let own = state.member(self.survivor).cloned();
-        let mut own = own.unwrap_or_else(|| Member::joining(self.survivor, &self.name, ""));
-        own.role.stays_learner = false;
-        state.members = vec![own];
+        let survivor = state.member(self.survivor).cloned();
+        let mut survivor =
+            survivor.unwrap_or_else(|| Member::joining(self.survivor, &self.name, ""));
+        survivor.role.stays_learner = false;
+        state.members = vec![survivor];
         forget_removed_members_validators(&mut state);
         state.voting_site = None;
         state.applied_requests = state
@@ -66,7 +67,7 @@ impl Takeover {
         let token =
             |it: &Follower| Token { is_learner: it.is_learner, ..Token::new(it.token, expires) };
         state.tokens = self.followers.iter().map(token).collect();
-        let tried = state.running.clone();
+        let undone_running = state.running.clone();
         let undone = state.undo_confirmed();
         let running = undone.as_ref().map_or(&state.running, |undone| &undone.base).clone();
         // Revision 0 means that there is no configuration yet.
@@ -77,7 +78,7 @@ impl Takeover {
             state.revision = Revision(next.0.saturating_add((steps + 1) * REVISION_JUMP));
         }
         if let Some(undone) = &undone {
-            follow_rollback(&mut state, undone, &tried, schema);
+            roll_back_candidate(&mut state, undone, &undone_running, schema);
         }
         state.etag_revisions = EtagRevisions::since(state.revision);
         state.event_time = state.event_time.followed_by(self.at);

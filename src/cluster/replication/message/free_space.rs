@@ -17,7 +17,7 @@ pub struct FreeSpace {
     pub entry: u64,
     /// True if the member falls behind because its disk has no space, or is busy with a long write.
     /// It answers no reads and needs no read lease.
-    pub is_short: bool,
+    pub is_lagging: bool,
 }
 
 impl Default for FreeSpace {
@@ -30,9 +30,9 @@ impl Default for FreeSpace {
 impl FreeSpace {
     /// The free space on a disk that is not full.
     pub const ENOUGH: Self =
-        Self { change: u64::MAX, removal: u64::MAX, entry: u64::MAX, is_short: false };
+        Self { change: u64::MAX, removal: u64::MAX, entry: u64::MAX, is_lagging: false };
     /// A full disk, which has no space even for changes that only remove data.
-    pub const NONE: Self = Self { change: 0, removal: 0, entry: 0, is_short: false };
+    pub const NONE: Self = Self { change: 0, removal: 0, entry: 0, is_lagging: false };
 
     /// Returns true if the disk is full.
     pub fn is_full(self) -> bool {

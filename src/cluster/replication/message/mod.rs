@@ -142,7 +142,7 @@ pub enum PeerMessage {
     /// A `Request` or `RequestForView` with conditions.
     ConditionalRequest((ClientEtags, Vec<(KeyPath, Digest)>), Option<SmolStr>, Box<TxRequest>),
     /// To all members: this boot of the sender has other models in its files than it serves (PROTOCOL K1, K5).
-    ModelOffer { boot: u64, offer: Box<ModelOffer>, prospect: SwitchForecast },
+    ModelOffer { boot: u64, offer: Box<ModelOffer>, forecast: SwitchForecast },
     /// From the leader to the senders of `ModelOffer`.
     DryRun(DryRunRequest),
     /// To the other card of a pair.
@@ -172,7 +172,7 @@ pub enum PeerMessage {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ValidatorStatus {
     pub(crate) name: String,
-    pub(crate) is_back: bool,
+    pub(crate) is_responsive: bool,
 }
 
 /// The last message of a leader before the members start again with other models.
@@ -182,7 +182,7 @@ pub struct SwitchOrder {
     /// The last entry of the leader. It is committed, and every reader sees it.
     pub(crate) last: LogPosition,
     /// The latest term whose virtual addresses are gone for good (PROTOCOL VA3).
-    pub(crate) vacated: Option<Term>,
+    pub(crate) vacated_term: Option<Term>,
 }
 
 /// The settings that should be equal on all members, by name, as texts for people.

@@ -18,20 +18,20 @@ pub(crate) struct CardState {
     pub(crate) is_armed: bool,
     /// True if the card has valid data and space for the next log entry, and has stored its `NodeUp`.
     pub(crate) is_healthy: bool,
-    pub(crate) fence: FenceHealth,
+    pub(crate) fence_health: FenceHealth,
     /// True if a required application of the card is away.
     pub(crate) lacks_application: bool,
     /// True if the card cannot set the virtual addresses.
     pub(crate) lacks_interface: bool,
     /// Set if the card wants to give up its vote.
-    pub(crate) yield_reason: Option<YieldReason>,
+    pub(crate) demotion_reason: Option<DemotionReason>,
     /// True if the card leads as the only voter.
-    pub(crate) decides_alone: bool,
+    pub(crate) leads_as_only_voter: bool,
     /// True if the card stays the only voter, because it knows that its partner stops.
-    pub(crate) lets_partner_stop: bool,
+    pub(crate) may_partner_stop: bool,
     /// True if the card leads, and has decided to switch to new models.
     pub(crate) is_switching_models: bool,
-    pub(crate) tests_fence: bool,
+    pub(crate) is_testing_fence: bool,
     /// The boot of the partner that the fence of this card has last reported as ended.
     pub(crate) fenced_boot: Option<u64>,
     /// True if the fence of the partner has reported the present boot of this card as ended.
@@ -52,7 +52,7 @@ pub(crate) enum FenceHealth {
 
 /// A reason to give up a vote. If both cards have one, the later one in this list counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum YieldReason {
+pub(crate) enum DemotionReason {
     FenceTest,
     /// The disk is full, or too slow.
     Disk,

@@ -34,10 +34,10 @@ pub(super) struct StateHeader {
     pub(super) members: Vec<Member>,
     pub(super) locks: Vec<Lock>,
     pub(super) confirmed: Option<StoredConfirmedCommit>,
-    pub(super) outcomes: Vec<(TxId, Revision)>,
+    pub(super) committed_txs: Vec<(TxId, Revision)>,
     pub(super) applied_requests: Vec<TxId>,
     /// The numbers and costs of the earlier revisions, oldest first.
-    pub(super) kept: Vec<(Revision, u64)>,
+    pub(super) kept_revisions: Vec<(Revision, u64)>,
     pub(super) history: Vec<Arc<HistoryRecord>>,
     pub(super) idempotency_keys: (Vec<StoredKey>, Option<LogTime>),
     pub(super) time: LogTime,

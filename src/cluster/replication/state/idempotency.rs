@@ -37,24 +37,24 @@ pub struct IdempotencyKeys {
     changes: imbl::OrdMap<KeyDigest, KeyedChange>,
     order: imbl::Vector<(KeyDigest, LogTime)>,
     /// The time of the newest forgotten key. Every later key is known.
-    forgotten: Option<LogTime>,
+    forgotten_until: Option<LogTime>,
 }
 
 impl IdempotencyKeys {
     /// Returns the keys from the content of a snapshot.
-    pub(crate) fn from_parts(keys: Vec<StoredKey>, forgotten: Option<LogTime>) -> Self {
-        let changes = keys.iter().map(|named| (named.digest, named.change)).collect();
-        let order = keys.iter().map(|named| (named.digest, named.at)).collect();
-        Self { changes, order, forgotten }
+    pub(crate) fn from_parts(keys: Vec<StoredKey>, forgotten_until: Option<LogTime>) -> Self {
+        let changes = keys.iter().map(|keyed| (keyed.digest, keyed.change)).collect();
+        let order = keys.iter().map(|keyed| (keyed.digest, keyed.at)).collect();
+        Self { changes, order, forgotten_until }
     }
 
     /// Returns the content for a snapshot: the keys, oldest first, and the time of the newest
     /// forgotten one.
     pub(crate) fn to_parts(&self) -> (Vec<StoredKey>, Option<LogTime>) {
-        let named = |&(digest, at): &(KeyDigest, LogTime)| {
+        let keyed = |&(digest, at): &(KeyDigest, LogTime)| {
             self.changes.get(&digest).map(|&change| StoredKey { digest, at, change })
         };
-        (self.order.iter().filter_map(named).collect(), self.forgotten)
+        (self.order.iter().filter_map(keyed).collect(), self.forgotten_until)
     }
 
     /// Returns the number of known keys.
@@ -70,11 +70,11 @@ impl IdempotencyKeys {
 
     /// Remembers a committed change. Forgets keys that are too old, and the oldest ones if there
     /// are too many. If the key is known already, its first change stays.
-    pub fn insert(&mut self, user: &str, named: &KeyedRequest, revision: Revision, at: LogTime) {
-        let digest = digest(user, &named.name);
+    pub fn insert(&mut self, user: &str, keyed: &KeyedRequest, revision: Revision, at: LogTime) {
+        let digest = digest(user, &keyed.name);
         if !self.changes.contains_key(&digest) {
             self.changes
-                .insert(digest, KeyedChange { revision: Some(revision), request: named.request });
+                .insert(digest, KeyedChange { revision: Some(revision), request: keyed.request });
             self.order.push_back((digest, at));
         }
         let kept_ms = (KEYS_KEPT_S + KEYS_SPARE_S) * 1000;
@@ -86,7 +86,7 @@ impl IdempotencyKeys {
             && let Some((digest, inserted_at)) = self.order.pop_front()
         {
             self.changes.remove(&digest);
-            self.forgotten = Some(inserted_at);
+            self.forgotten_until = Some(inserted_at);
         }
     }
 
@@ -105,7 +105,7 @@ impl IdempotencyKeys {
 
     /// Returns the number of seconds before `now` for which all keys are known.
     pub(crate) fn window_s(&self, now: LogTime) -> u64 {
-        self.forgotten.map_or(KEYS_KEPT_S, |last| KEYS_KEPT_S.min(now.ms_since(last) / 1000))
+        self.forgotten_until.map_or(KEYS_KEPT_S, |last| KEYS_KEPT_S.min(now.ms_since(last) / 1000))
     }
 
     /// Returns true if a change under an unknown key is certainly new. The change was first sent
@@ -116,7 +116,7 @@ impl IdempotencyKeys {
         // each differ from real time by less than one percent.
         let at_most = age_ms.saturating_add(age_ms / 50);
         age_ms < (KEYS_KEPT_S + 2) * 1000
-            && self.forgotten.is_none_or(|last| now.ms_since(last) >= at_most)
+            && self.forgotten_until.is_none_or(|last| now.ms_since(last) >= at_most)
     }
 }
 
@@ -137,8 +137,8 @@ mod tests {
 
     fn add(keys: &mut IdempotencyKeys, number: u64, at_ms: u64) {
         let request = RequestDigest(number.to_le_bytes());
-        let named = KeyedRequest { name: number.to_string().into(), request };
-        keys.insert("fred", &named, Revision(number), LogTime(at_ms));
+        let keyed = KeyedRequest { name: number.to_string().into(), request };
+        keys.insert("fred", &keyed, Revision(number), LogTime(at_ms));
     }
 
     fn revision(keys: &IdempotencyKeys, user: &str, name: &str) -> Option<Revision> {
@@ -199,7 +199,7 @@ mod tests {
         assert_eq!((keys.len(), keys.window_s(now)), (MOST, 30));
         assert!(keys.covers_age(now, 29_000));
         assert!(!keys.covers_age(now, 30_000), "clocks may differ by one percent");
-        let (order, forgotten) = keys.to_parts();
-        assert_eq!(IdempotencyKeys::from_parts(order, forgotten), keys);
+        let (order, forgotten_until) = keys.to_parts();
+        assert_eq!(IdempotencyKeys::from_parts(order, forgotten_until), keys);
     }
 }

@@ -11,7 +11,7 @@ pub mod web_logins;
 pub(crate) mod window;
 
 use self::idempotency::IdempotencyKeys;
-use self::outcomes::Outcomes;
+use self::outcomes::CommittedTransactions;
 use self::participants::RegisteredParticipant;
 use self::revisions::{EarlierRevisions, RevisionHandle};
 use self::validators::Validators;
@@ -114,7 +114,7 @@ pub struct Member {
     /// The number of the last `NodeUp` of this boot.
     pub node_up_number: u64,
     /// Requests with a lower number are closed: they cannot take effect any more (PROTOCOL F3).
-    pub floor: u64,
+    pub seq_floor: u64,
     /// The ended sessions of the newest boot, with the number of the request in which the member
     /// reported the end. A session is forgotten when the floor has passed this number, because all
     /// its requests are closed then. The number is `None` if somebody else ended the session and
@@ -194,7 +194,7 @@ const MEMORY_PER_CHANGED_BYTE: u64 = 16;
 /// The replicated state.
 ///
 /// Invariant: within a lineage, only `apply` changes it, and the result depends only on the state
-/// and the entry. `revision` rises by one with each committed decision or rollback. `outcomes`
+/// and the entry. `revision` rises by one with each committed decision or rollback. `committed_txs`
 /// contains only commits.
 ///
 /// A copy is cheap: `apply` makes one for each entry.
@@ -215,12 +215,12 @@ pub struct State {
     /// The revisions of the etags. Below the feature level `PARTIAL_LOCKS`, all of them are `revision`.
     pub etag_revisions: EtagRevisions,
     pub confirmed: Option<ConfirmedCommit>,
-    pub outcomes: Outcomes,
+    pub committed_txs: CommittedTransactions,
     /// The ids of requests that took effect and are not closed by the floor of their origin yet.
     pub applied_requests: imbl::OrdSet<TxId>,
     pub kept_revisions: EarlierRevisions,
     /// An approximate upper bound for the bytes of memory that running takes. Members need not agree on it.
-    pub memory_bound: usize,
+    pub memory_estimate: usize,
     /// The newest `HISTORY_MAX` commits, oldest first.
     pub history: Window<Arc<HistoryRecord>>,
     /// The idempotency keys of committed changes.
@@ -278,7 +278,7 @@ impl Member {
             newest_level: FeatureLevel::default(),
             is_up: false,
             node_up_number: 0,
-            floor: 0,
+            seq_floor: 0,
             ended_sessions: imbl::OrdMap::new(),
             session_ids: 0..0,
             id_blocks: Arc::default(),
@@ -346,10 +346,10 @@ impl State {
             partial_locks: PartialLocks::default(),
             etag_revisions: EtagRevisions::default(),
             confirmed: None,
-            outcomes: Outcomes::default(),
+            committed_txs: CommittedTransactions::default(),
             applied_requests: imbl::OrdSet::new(),
             kept_revisions: EarlierRevisions::default(),
-            memory_bound: 0,
+            memory_estimate: 0,
             history: Window::default(),
             idempotency_keys: IdempotencyKeys::default(),
             time: LogTime::default(),
@@ -389,7 +389,7 @@ impl State {
 
     /// Returns the sessions whose end changes the state: the holders of locks, and of a confirmed
     /// commit without a persist-id. A session can occur twice.
-    pub(crate) fn holders(&self) -> impl Iterator<Item = SessionKey> + '_ {
+    pub(crate) fn lock_holders(&self) -> impl Iterator<Item = SessionKey> + '_ {
         let owner = self.confirmed.as_ref().filter(|pending| pending.ends_with(pending.owner));
         let partial = self.partial_locks.owners();
         self.locks
@@ -429,7 +429,7 @@ impl State {
         self.kept_revisions.push(self.revision, cost, before.clone(), &self.running);
 
         let growth = usize::try_from(cost.saturating_mul(MEMORY_PER_CHANGED_BYTE));
-        self.memory_bound = self.memory_bound.saturating_add(growth.unwrap_or(usize::MAX));
+        self.memory_estimate = self.memory_estimate.saturating_add(growth.unwrap_or(usize::MAX));
         self.revision = Revision(self.revision.0.saturating_add(1));
         (self.revision, before)
     }
@@ -522,16 +522,16 @@ impl State {
     }
 
     /// Adds a line to the commit history. If the history then has more than `HISTORY_MAX` lines,
-    /// removes the oldest line, and removes the outcome of its transaction from `outcomes`.
+    /// removes the oldest line, and removes the outcome of its transaction from `committed_txs`.
     pub(crate) fn push_history(&mut self, mut line: HistoryRecord) {
         line.number = self.last_line().saturating_add(1);
         if let Some(txid) = line.txid {
-            self.outcomes.insert(txid, line.revision);
+            self.committed_txs.insert(txid, line.revision);
         }
         self.history.push_back(Arc::new(line));
         while self.history.len() > HISTORY_MAX {
             if let Some(txid) = self.history.pop_front().and_then(|oldest| oldest.txid) {
-                self.outcomes.remove(&txid);
+                self.committed_txs.remove(&txid);
             }
         }
     }

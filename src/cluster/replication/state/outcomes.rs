@@ -4,21 +4,21 @@ use super::window::Window;
 use quorate_model::base::ids::{Revision, TxId};
 
 /// The origins share this many upper bounds. Sharing one only costs a search.
-const BOUNDS: usize = 8;
+const BUCKETS: usize = 8;
 
 /// A map in the order of insertion. `apply` copies the state for each entry, and a persistent tree would then
 /// copy two paths. Almost all lookups are for a new transaction, which lies above the bound of its origin.
 ///
 /// Invariant: no transaction occurs twice, and none is above its bound.
 #[derive(Debug, Clone, Default)]
-pub struct Outcomes {
+pub struct CommittedTransactions {
     oldest_first: Window<(TxId, Revision)>,
-    bounds: [Option<TxId>; BOUNDS],
+    high_water_marks: [Option<TxId>; BUCKETS],
 }
 
-impl Outcomes {
+impl CommittedTransactions {
     pub(crate) fn get(&self, txid: &TxId) -> Option<&Revision> {
-        self.bounds.get(bound_of(txid))?.filter(|bound| txid <= bound)?;
+        self.high_water_marks.get(bucket_of(txid))?.filter(|mark| txid <= mark)?;
         self.oldest_first
             .iter()
             .rev()
@@ -34,8 +34,8 @@ impl Outcomes {
         self.remove(&txid);
         self.oldest_first.push_back((txid, revision));
 
-        if let Some(bound) = self.bounds.get_mut(bound_of(&txid)) {
-            *bound = Some(txid).max(*bound);
+        if let Some(mark) = self.high_water_marks.get_mut(bucket_of(&txid)) {
+            *mark = Some(txid).max(*mark);
         }
     }
 
@@ -62,24 +62,24 @@ impl Outcomes {
     }
 }
 
-fn bound_of(txid: &TxId) -> usize {
-    usize::try_from(txid.incarnation.0).unwrap_or_default() % BOUNDS
+fn bucket_of(txid: &TxId) -> usize {
+    usize::try_from(txid.incarnation.0).unwrap_or_default() % BUCKETS
 }
 
-impl FromIterator<(TxId, Revision)> for Outcomes {
+impl FromIterator<(TxId, Revision)> for CommittedTransactions {
     fn from_iter<I: IntoIterator<Item = (TxId, Revision)>>(items: I) -> Self {
         let mut all = Vec::from_iter(items);
         all.sort_by_key(|(_, revision)| *revision);
 
-        let mut outcomes = Self::default();
+        let mut transactions = Self::default();
         for (txid, revision) in all {
-            outcomes.insert(txid, revision);
+            transactions.insert(txid, revision);
         }
-        outcomes
+        transactions
     }
 }
 
-impl PartialEq for Outcomes {
+impl PartialEq for CommittedTransactions {
     fn eq(&self, other: &Self) -> bool {
         self.oldest_first == other.oldest_first || self.sorted() == other.sorted()
     }
@@ -93,23 +93,23 @@ mod tests {
 
     #[test]
     fn it_behaves_like_a_map_for_transactions_in_any_order() {
-        let mut outcomes = Outcomes::default();
+        let mut transactions = CommittedTransactions::default();
         let mut map = BTreeMap::new();
         for step in 0..2000 {
             let txid =
                 TxId { incarnation: Incarnation(step % 11), boot: step % 2, seq: step * 3 % 7 };
-            assert_eq!(outcomes.get(&txid), map.get(&txid));
+            assert_eq!(transactions.get(&txid), map.get(&txid));
 
             if step % 3 == 0 {
-                outcomes.remove(&txid);
+                transactions.remove(&txid);
                 map.remove(&txid);
             } else {
-                outcomes.insert(txid, Revision(step));
+                transactions.insert(txid, Revision(step));
                 map.insert(txid, Revision(step));
             }
         }
 
-        assert_eq!(outcomes.sorted(), Vec::from_iter(map.clone()));
-        assert_eq!(outcomes, Outcomes::from_iter(map));
+        assert_eq!(transactions.sorted(), Vec::from_iter(map.clone()));
+        assert_eq!(transactions, CommittedTransactions::from_iter(map));
     }
 }

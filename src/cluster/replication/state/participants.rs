@@ -36,7 +36,7 @@ pub(crate) enum ParticipantKind {
     /// An attached application that validates changes.
     Application,
     /// The paths of a required application, whether it is attached or not.
-    Requirement,
+    RequiredApplication,
 }
 
 impl ParticipantKind {
@@ -44,7 +44,7 @@ impl ParticipantKind {
     pub(crate) const fn first_number(self) -> u32 {
         match self {
             Self::Linked => 0,
-            Self::Application | Self::Requirement => 1 << 16,
+            Self::Application | Self::RequiredApplication => 1 << 16,
             Self::Pipelined => 0xFFFF_0000,
         }
     }
@@ -74,7 +74,7 @@ impl StoredParticipant {
         } else if self.number < ParticipantKind::Application.first_number() {
             ParticipantKind::Linked
         } else if self.deadline_ms == 0 {
-            ParticipantKind::Requirement
+            ParticipantKind::RequiredApplication
         } else {
             ParticipantKind::Application
         }
@@ -114,7 +114,7 @@ mod tests {
     fn the_stored_number_and_deadline_give_the_kind() {
         check(0, 0, ParticipantKind::Linked);
         check(0xFFFF, 100, ParticipantKind::Linked);
-        check(0x1_0000, 0, ParticipantKind::Requirement);
+        check(0x1_0000, 0, ParticipantKind::RequiredApplication);
         check(0x1_0000, 1, ParticipantKind::Application);
         check(0xFFFE_FFFF, 100, ParticipantKind::Application);
         check(0xFFFF_0000, 0, ParticipantKind::Pipelined);

@@ -2,7 +2,7 @@
 //! (PROTOCOL L19, L21).
 
 use super::{Member, State};
-use crate::replication::apply::{Applied, Effect, add_history_note, is_closed};
+use crate::replication::apply::{Applied, Effect, add_history_note, deduplicate};
 use crate::replication::entry::RequestHeader;
 use quorate_model::base::cluster::validators::{KnownValidators, ValidatorOptions};
 use quorate_model::base::ids::{Incarnation, TxId};
@@ -17,7 +17,7 @@ pub struct Validators(BTreeMap<Incarnation, MemberValidators>);
 /// The validators of one member.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MemberValidators {
-    pub(crate) known: KnownValidators,
+    pub(crate) registered: KnownValidators,
     /// The released applications, each with the request that has released it last.
     pub(crate) released: BTreeMap<String, TxId>,
 }
@@ -35,36 +35,36 @@ pub enum ValidatorChange {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ValidatorUpdate {
     /// A validator without options is withdrawn.
-    pub(crate) known: Vec<(String, Option<ValidatorOptions>)>,
+    pub(crate) registered: Vec<(String, Option<ValidatorOptions>)>,
     /// The releases that the member has had before the log could hold them.
     pub(crate) released: Vec<String>,
     /// The releases that have ended. A later release of the same application stays.
-    pub(crate) ended: Vec<(String, TxId)>,
+    pub(crate) ended_releases: Vec<(String, TxId)>,
 }
 
 impl Validators {
     pub(crate) fn on_member(&self, member: Incarnation) -> &MemberValidators {
         static NONE: MemberValidators =
-            MemberValidators { known: BTreeMap::new(), released: BTreeMap::new() };
+            MemberValidators { registered: BTreeMap::new(), released: BTreeMap::new() };
         self.0.get(&member).unwrap_or(&NONE)
     }
 
     /// Returns whether a member has an application that can stop a change.
     pub(crate) fn can_release(&self, member: &Member, name: &str) -> bool {
-        self.on_member(member.incarnation).known.contains_key(name)
+        self.on_member(member.incarnation).registered.contains_key(name)
             || member.participants.iter().any(|participant| participant.name == name)
     }
 
     fn update(&mut self, txid: TxId, update: &ValidatorUpdate) {
-        let MemberValidators { known, released } = self.0.entry(txid.incarnation).or_default();
-        for (name, options) in &update.known {
+        let MemberValidators { registered, released } = self.0.entry(txid.incarnation).or_default();
+        for (name, options) in &update.registered {
             match options {
-                Some(options) => known.insert(name.clone(), options.clone()),
-                None => known.remove(name),
+                Some(options) => registered.insert(name.clone(), options.clone()),
+                None => registered.remove(name),
             };
         }
 
-        released.retain(|name, by| !update.ended.contains(&(name.clone(), *by)));
+        released.retain(|name, by| !update.ended_releases.contains(&(name.clone(), *by)));
         released.extend(update.released.iter().map(|name| (name.clone(), txid)));
     }
 
@@ -84,7 +84,7 @@ pub(in crate::replication) fn change_validators(
     request: &RequestHeader,
     change: &ValidatorChange,
 ) -> Applied {
-    if is_closed(state, request) {
+    if deduplicate(state, request) {
         return Applied::Duplicate;
     }
 

@@ -1,7 +1,7 @@
 //! The log entries that end logins (PROTOCOL H2 to H4).
 
 use super::State;
-use crate::replication::apply::{Applied, Effect, add_history_note, is_closed};
+use crate::replication::apply::{Applied, Effect, add_history_note, deduplicate};
 use crate::replication::entry::RequestHeader;
 use crate::replication::limits::{LOGIN_EPOCH_KEPT_H, LOGIN_EPOCHS_MAX, SIGN_OUTS};
 use crate::replication::stored_levels::WEB_LOGINS;
@@ -40,7 +40,7 @@ pub(in crate::replication) fn change_logins(
     request: &RequestHeader,
     change: &WebLoginChange,
 ) -> Applied {
-    if is_closed(state, request) {
+    if deduplicate(state, request) {
         return Applied::Duplicate;
     }
 

@@ -549,7 +549,7 @@ fn difference(a: &State, b: &State, whole: bool) -> Option<&'static str> {
         ("members", a.members == b.members),
         ("locks", a.locks == b.locks),
         ("confirmed commit", confirmed(a) == confirmed(b)),
-        ("outcomes", a.outcomes.len() == b.outcomes.len()),
+        ("outcomes", a.committed_txs.len() == b.committed_txs.len()),
         ("outcomes of locks", a.applied_requests.len() == b.applied_requests.len()),
         ("names", a.idempotency_keys.len() == b.idempotency_keys.len()),
         ("time", a.time == b.time),
@@ -570,7 +570,7 @@ fn difference(a: &State, b: &State, whole: bool) -> Option<&'static str> {
     ];
     let large = || {
         [
-            ("outcomes", a.outcomes == b.outcomes),
+            ("outcomes", a.committed_txs == b.committed_txs),
             ("outcomes of locks", a.applied_requests == b.applied_requests),
             ("names", a.idempotency_keys == b.idempotency_keys),
             ("history", a.history == b.history),

@@ -208,7 +208,7 @@ impl World {
             format!("{n} has the wrong key for cookies after its takeover")
         })?;
         let is_alone = first.members.iter().map(|it| it.incarnation).eq([takeover.survivor]);
-        ensure("S29", is_alone && first.holders().next().is_none(), || {
+        ensure("S29", is_alone && first.lock_holders().next().is_none(), || {
             format!("the takeover of {n} keeps other members or their locks")
         })?;
 

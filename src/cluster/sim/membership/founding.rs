@@ -1,7 +1,7 @@
 //! Seeds that stop, start and lose their disks at any step of a search (PROTOCOL G1). No agent runs yet.
 
 use crate::raft::SplitMix64;
-use crate::replication::lineage::founding::{Founding, SeedState};
+use crate::replication::lineage::founding::{FoundingCheck, SeedState};
 use crate::rules::Rules;
 use crate::sim::checks::oracle::{Violation, ensure};
 
@@ -16,7 +16,7 @@ struct SimSeed {
     called_at: Option<u64>,
     /// The step in which its present round has begun.
     round_began: u64,
-    founding: Founding,
+    founding: FoundingCheck,
     round: Vec<SeedState>,
 }
 

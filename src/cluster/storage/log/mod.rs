@@ -98,7 +98,7 @@ pub struct Log {
     offset: u64,
     /// True if a write to the last segment failed. It may have left a part there, so the next
     /// record begins a new segment.
-    sealed: bool,
+    is_sealed: bool,
     /// The sequence number of the next record.
     sequence: u64,
     next_segment: u64,
@@ -112,7 +112,7 @@ pub struct Log {
     writes_long_record: bool,
     /// True between `begin_flush` and `end_flush`.
     has_unsynced_record: bool,
-    failed: bool,
+    has_failed: bool,
 }
 
 /// A record that is written, but not durable yet.
@@ -154,7 +154,7 @@ impl Log {
             options,
             segments: end.segments,
             offset: end.offset,
-            sealed: false,
+            is_sealed: false,
             sequence: end.sequence,
             next_segment: end.next_segment,
             durable: end.state,
@@ -163,7 +163,7 @@ impl Log {
             spare_wanted: true,
             writes_long_record: false,
             has_unsynced_record: false,
-            failed: false,
+            has_failed: false,
         }
     }
 
@@ -186,7 +186,7 @@ impl Log {
     /// size that it can have there.
     fn flush_if_full(&mut self, write: &LogWrite) -> Result<usize, LogError> {
         assert!(!self.writes_long_record, "nothing follows a record before it is durable");
-        if self.failed {
+        if self.has_failed {
             return Err(LogError::Failed);
         }
         let (bytes, limit) = (encoded_len_max(write), self.options.record_bytes_max);
@@ -213,19 +213,18 @@ impl Log {
     /// they have begun a segment.
     pub fn begin_flush(&mut self) -> Result<Option<UnsyncedRecord>, LogError> {
         assert!(!self.has_unsynced_record, "no record follows another before that is durable");
-        if self.failed {
+        if self.has_failed {
             return Err(LogError::Failed);
         }
         if !self.has_pending() {
             return Ok(None);
         }
-        let clear = self.encrypt_buffer().inspect_err(|_| self.failed = true)?;
+        let clear = self.encrypt_buffer().inspect_err(|_| self.has_failed = true)?;
         let payload = self.buffer.len().saturating_sub(HEADER_BYTES);
         let needed = u64_of(record_len(payload));
-        let segment =
-            self.segments.back().copied().filter(|segment| {
-                !self.sealed && self.offset.saturating_add(needed) <= segment.bytes
-            });
+        let segment = self.segments.back().copied().filter(|segment| {
+            !self.is_sealed && self.offset.saturating_add(needed) <= segment.bytes
+        });
         let outcome = match segment {
             Some(segment) => self.write_record(segment).map(Some),
             None => self.begin_segment(needed).map(|()| None),
@@ -241,7 +240,7 @@ impl Log {
             }
             Err(DiskError::NoSpace { .. }) => Err(LogError::NoSpace),
             Err(error) => {
-                self.failed = true;
+                self.has_failed = true;
                 Err(LogError::Fatal(error))
             }
         }
@@ -250,7 +249,7 @@ impl Log {
     /// Ends a flush with the result of `UnsyncedRecord::sync`.
     pub fn end_flush(&mut self, synced: Result<(), DiskError>) -> Result<(), LogError> {
         self.has_unsynced_record = false;
-        self.failed |= synced.is_err();
+        self.has_failed |= synced.is_err();
         synced.map_err(LogError::Fatal)
     }
 
@@ -295,7 +294,7 @@ impl Log {
                 Err(LogError::NoSpace)
             }
             Err(error) => {
-                self.failed = true;
+                self.has_failed = true;
                 Err(LogError::Fatal(error))
             }
         }
@@ -349,7 +348,7 @@ impl Log {
     /// Returns how many bytes still fit into the last segment. Their space is allocated, so they
     /// can be written even if the disk is full.
     pub fn segment_free_bytes(&self) -> u64 {
-        let last = self.segments.back().filter(|_| !self.sealed);
+        let last = self.segments.back().filter(|_| !self.is_sealed);
         let rest = last.map_or(0, |last| last.bytes.saturating_sub(self.offset));
         rest.saturating_sub(u64_of(self.buffer.len()))
     }
@@ -396,7 +395,7 @@ impl Log {
         let file = segment_file(segment.number);
         if let Err(error) = self.disk.write(&file, self.offset, &self.buffer) {
             unseal(&mut self.buffer, payload, mask);
-            self.sealed = true;
+            self.is_sealed = true;
             return Err(error);
         }
         Ok(UnsyncedRecord { disk: Arc::clone(&self.disk), file })
@@ -436,7 +435,7 @@ impl Log {
         self.next_segment = number.saturating_add(1);
         self.segments.push_back(Segment { number, bytes, index_max: LogIndex(0) });
         self.offset = u64_of(SEGMENT_HEADER_BYTES);
-        self.sealed = false;
+        self.is_sealed = false;
     }
 
     /// Returns the name and the size of a file of zeros with space for `needed` bytes. This is the

@@ -96,7 +96,7 @@ pub(super) fn write_long(
         return Ok(true);
     }
     let needed = u64::try_from(length_of(content))?.saturating_add(for_log);
-    let has_space = Reserve::make_room(disk, needed)?;
+    let has_space = Reserve::ensure_space(disk, needed)?;
     let written = has_space.then(|| replace_long_file(disk, file, content));
     let is_full = |error: &DiskError| error.is_no_space();
     if written.as_ref().is_none_or(|written| written.as_ref().is_err_and(is_full)) {

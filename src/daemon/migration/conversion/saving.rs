@@ -30,7 +30,7 @@ impl ModelChange<'_> {
         let for_log = u64::try_from(*bytes)?.saturating_add(LOG_SPACE_BYTES);
         let missing = for_log.saturating_sub(disk.free_bytes()?);
         anyhow::ensure!(
-            Reserve::make_room(disk, for_log)?,
+            Reserve::ensure_space(disk, for_log)?,
             "disk full: there is no space for the configuration under these YANG modules. Free {} \
              KiB and start again, or start with the modules that were used last",
             (missing >> 10).saturating_add(1)

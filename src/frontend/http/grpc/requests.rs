@@ -87,7 +87,7 @@ impl GnmiCall {
             let step = move || unpacker.step();
             unpacker = tokio::select! {
                 biased;
-                () = self.memory.refused() => {
+                () = self.memory.wait_until_refused() => {
                     let message = "the unpacked request does not fit into the memory for messages";
                     return Err(Status::resource_exhausted(message));
                 }

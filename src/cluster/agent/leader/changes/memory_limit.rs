@@ -17,21 +17,22 @@ pub(in crate::agent::leader) fn check_memory(
     after: &mut State,
 ) -> Result<(), ProposalError> {
     let (bytes_max, member) = smallest_capacity(ctx, before);
-    if after.memory_bound <= bytes_max {
+    if after.memory_estimate <= bytes_max {
         return Ok(());
     }
 
-    after.memory_bound = after.measure_memory();
-    if after.memory_bound <= bytes_max {
+    after.memory_estimate = after.measure_memory();
+    if after.memory_estimate <= bytes_max {
         return Ok(());
     }
 
     // A full device must stay manageable: it can shrink, undo a mistake, and lock a user out.
     let schema = &ctx.schema;
-    let growth = after.memory_bound.saturating_sub(before.measure_memory());
+    let growth = after.memory_estimate.saturating_sub(before.measure_memory());
     let is_small = growth <= ACCESS_CHANGE_BYTES_MAX;
     // The pages of lists depend on the seed, so the export of a full device can be a little larger here.
-    let is_full_import = growth > bytes_max / 2 && after.memory_bound - bytes_max <= bytes_max / 64;
+    let is_full_import =
+        growth > bytes_max / 2 && after.memory_estimate - bytes_max <= bytes_max / 64;
     if growth == 0
         || is_full_import
         || before.kept_revisions.is_restored_by(&before.running, &after.running, schema)
@@ -48,7 +49,7 @@ fn fits_access_reserve(schema: &Schema, before: &State, after: &State, bytes_max
 
     // After a budget was lowered, the other data alone can exceed it.
     let reserve_begins = bytes_max.max(other_bytes);
-    after.memory_bound.saturating_sub(reserve_begins) <= ACCESS_RESERVE_BYTES
+    after.memory_estimate.saturating_sub(reserve_begins) <= ACCESS_RESERVE_BYTES
         && other_bytes <= bytes_without_access(schema, &before.running)
 }
 

@@ -87,7 +87,9 @@ pub(in crate::agent::leader) fn unchecked_validators<'a>(
         // A member that is down has no report, but the log has the validators that it had.
         let is_skipped = |participant: &&RegisteredParticipant| match participant.kind {
             ParticipantKind::Application => !is_reached,
-            ParticipantKind::Linked | ParticipantKind::Pipelined | ParticipantKind::Requirement => {
+            ParticipantKind::Linked
+            | ParticipantKind::Pipelined
+            | ParticipantKind::RequiredApplication => {
                 ctx.is_released(head, *incarnation, &participant.name)
             }
         };

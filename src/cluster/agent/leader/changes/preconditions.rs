@@ -147,7 +147,7 @@ pub(in crate::agent::leader) fn check_locks_and_session(
 
     let is_rollback =
         matches!(change, RequestedChange::Cancel { .. } | RequestedChange::Restore(_));
-    let is_exempt = is_rollback || request.test_only || request.header.author.passes_locks();
+    let is_exempt = is_rollback || request.test_only || request.header.author.bypasses_locks();
     if head.is_read_only && !is_exempt && rules.hold(Rule::ReadOnlyHolds) {
         return Err(vec![errors::read_only()]);
     }
@@ -208,7 +208,7 @@ pub(in crate::agent::leader) fn holds_its_locks(head: &State, request: &LeaderRe
 /// Checks a change that an agent requests itself.
 fn check_agent_change(head: &State, request: &LeaderRequest) -> Result<(), RequestError> {
     let author = request.header.author;
-    if author.passes_locks() {
+    if author.bypasses_locks() {
         Ok(())
     } else if !author.is_provisional() {
         Err(errors::operation_failed(

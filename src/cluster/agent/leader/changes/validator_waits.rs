@@ -90,7 +90,7 @@ impl LeaderRole {
     pub(in crate::agent) fn on_validator_status(
         &mut self,
         ctx: &mut AgentContext,
-        ValidatorStatus { name, is_back: is_responsive }: ValidatorStatus,
+        ValidatorStatus { name, is_responsive }: ValidatorStatus,
     ) {
         let head = ctx.head.state();
         if !head

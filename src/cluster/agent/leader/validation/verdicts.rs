@@ -25,7 +25,7 @@ use crate::logging;
 use crate::replication::message::{
     DetailedRefusal, PeerMessage, Prepare, PrepareKind, ValidationScope, Verdict,
 };
-use crate::replication::required_validators::find_without_stand_in;
+use crate::replication::required_validators::find_without_substitute;
 use crate::replication::state::participants::ParticipantKind;
 use crate::rules::Rule;
 use quorate_model::base::cluster::policy::Policy;
@@ -119,7 +119,7 @@ impl Validations {
     fn finish_slot(&mut self, ctx: &mut AgentContext, number: u64) -> Option<ValidationEnd> {
         let required_validators = &self.slot(number).required_validators;
         let lacking =
-            ctx.head.state().and_then(|head| find_without_stand_in(required_validators, head));
+            ctx.head.state().and_then(|head| find_without_substitute(required_validators, head));
         let Some((member, name)) = lacking.filter(|_| ctx.rules.hold(Rule::StandInVotes)) else {
             return Some(ValidationEnd::Accepted(number));
         };
@@ -426,7 +426,7 @@ impl Validations {
                 let required = slot
                     .validators
                     .iter()
-                    .filter(|validator| validator.kind == ParticipantKind::Requirement);
+                    .filter(|validator| validator.kind == ParticipantKind::RequiredApplication);
                 let mut needed = required
                     .map(|validator| validator.member)
                     .filter(|member| is_alive(*member))

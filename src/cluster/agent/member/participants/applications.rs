@@ -118,7 +118,7 @@ impl Application {
 impl Applications {
     pub(in crate::agent::member) fn new(required: Vec<(String, RequiredPaths)>) -> Self {
         let not_yet_attached = required.iter().map(|(name, _)| name.clone()).collect();
-        let first_number = ParticipantKind::Requirement.first_number();
+        let first_number = ParticipantKind::RequiredApplication.first_number();
         let required: BTreeMap<u32, _> = (first_number..).zip(required).collect();
         let last = required.keys().next_back();
         let next_number = last.map_or(first_number, |last| last.saturating_add(1));

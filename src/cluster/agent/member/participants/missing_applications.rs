@@ -4,7 +4,7 @@ use crate::agent::context::AgentContext;
 use crate::agent::member::MemberRole;
 use crate::agent::request::validation::{RequiredPaths, ValidationRequest};
 use crate::agent::sharing::KnownReports;
-use crate::replication::required_validators::stand_ins;
+use crate::replication::required_validators::substitutes;
 use crate::rules::Rule;
 use quorate_model::base::cluster::policy::Policy;
 use quorate_model::state::alarms::APPLICATION_MISSING;
@@ -82,7 +82,7 @@ fn allows_substitutes(ctx: &AgentContext, policy: Policy) -> bool {
 
 /// The reports can be stale, so no verdict depends on this.
 fn runs_elsewhere(ctx: &AgentContext, reports: &KnownReports, name: &str) -> bool {
-    stand_ins(&ctx.state, ctx.parameters.incarnation, name).any(|other| {
+    substitutes(&ctx.state, ctx.parameters.incarnation, name).any(|other| {
         ctx.peers.connected().contains(&other.incarnation)
             && !reports.has_alarm(other.incarnation, APPLICATION_MISSING, name)
     })

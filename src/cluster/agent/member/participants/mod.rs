@@ -350,7 +350,7 @@ impl MemberRole {
         });
         let Applications { required, attached, .. } = &participants.applications;
         let required = required.iter().map(|(number, (name, data))| {
-            record(ParticipantKind::Requirement, *number, name, &data.watched_paths)
+            record(ParticipantKind::RequiredApplication, *number, name, &data.watched_paths)
         });
         let validators = attached.iter().filter(|(_, it)| it.is_validator()).map(|(number, it)| {
             let it = &it.registration;

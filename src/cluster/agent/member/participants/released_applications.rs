@@ -102,17 +102,18 @@ impl MemberRole {
 
         let own = &ctx.parameters.validators;
         let logged = ctx.state.validators.on_member(ctx.parameters.incarnation);
-        let names = own.registered.keys().chain(logged.known.keys());
-        let differing = names.filter(|name| own.registered.get(*name) != logged.known.get(*name));
+        let names = own.registered.keys().chain(logged.registered.keys());
+        let differing =
+            names.filter(|name| own.registered.get(*name) != logged.registered.get(*name));
         let differing = BTreeSet::from_iter(differing).into_iter();
         let ended = logged.released.iter().filter(|(name, _)| self.has_recovered(ctx, name));
 
         let update = ValidatorUpdate {
-            known: differing
+            registered: differing
                 .map(|name| (name.clone(), own.registered.get(name).cloned()))
                 .collect(),
             released: own.released_validators.iter().cloned().collect(),
-            ended: ended.map(|(name, release)| (name.clone(), *release)).collect(),
+            ended_releases: ended.map(|(name, release)| (name.clone(), *release)).collect(),
         };
         (update != ValidatorUpdate::default()).then_some(update)
     }

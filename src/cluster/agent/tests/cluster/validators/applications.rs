@@ -445,7 +445,7 @@ fn a_full_member_follows_a_policy_that_it_could_not_store() {
     let mut cluster = Cluster::for_applications(3);
     let member = cluster.follower();
     cluster.attach(member, "a");
-    let full = FreeSpace { change: 0, removal: 0, entry: 0, is_short: false };
+    let full = FreeSpace { change: 0, removal: 0, entry: 0, is_lagging: false };
     cluster.nodes.get_mut(&member).unwrap().agent.set_free_space(full);
     cluster.change("twin", "1");
     let at = cluster.open(cluster.leader());

@@ -32,7 +32,7 @@ use quorate_model::yang::validate::Index;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// The time, the log, the data and the effects of this node. `Peers` and `Pairing` borrow it for
+/// The time, the log, the data and the effects of this node. `Peers` and `PairController` borrow it for
 /// each of their steps.
 ///
 /// Invariant: `state` is the result of the applied entries, which are committed and durable.

@@ -1,7 +1,7 @@
 //! Random faults, and their end.
 
 use super::checks::oracle::Violation;
-use super::environment::node::{Boundary, Death, Node, PlannedCrash};
+use super::environment::node::{Crash, CrashPoint, Node, PlannedCrash};
 use super::world::{MS, World, WorldEvent, WorldPhase};
 use crate::agent::effects::KINDS;
 use crate::limits::{BROKEN_LINK_MS, SESSION_LEASE_S, UNSTEADY_LINK_MS};
@@ -19,7 +19,7 @@ pub(super) struct Faults {
     pub(super) crashes: bool,
     pub(super) power_cuts: bool,
     pub(super) partitions: bool,
-    pub(super) breaks: bool,
+    pub(super) disconnects: bool,
     pub(super) pauses: bool,
     pub(super) slow_disks: bool,
     pub(super) wall_jumps: bool,
@@ -28,42 +28,42 @@ pub(super) struct Faults {
     /// True if one node is unreachable for a long time and other faults are rare.
     pub(super) outage: bool,
     /// True if half of the faults hit the current leader.
-    pub(super) hunts_leader: bool,
+    pub(super) targets_leader: bool,
     /// The average time between two faults, in microseconds.
-    pub(super) every_us: u64,
+    pub(super) interval_us: u64,
 }
 
 impl Faults {
     /// Draws the possible faults for a run with `size` nodes.
-    pub(super) fn draw(chance: &mut SplitMix64, size: usize) -> Self {
-        let mut sometimes = |of: u64| chance.below(of) != 0;
+    pub(super) fn draw(rng: &mut SplitMix64, size: usize) -> Self {
+        let mut sometimes = |of: u64| rng.below(of) != 0;
         let faults = Faults {
             crashes: sometimes(8),
             power_cuts: !sometimes(3),
             partitions: size > 1 && sometimes(4),
-            breaks: size > 1 && sometimes(4),
+            disconnects: size > 1 && sometimes(4),
             pauses: sometimes(3),
             slow_disks: sometimes(3),
             wall_jumps: sometimes(2),
             sync_errors: !sometimes(4),
             full_disks: !sometimes(3),
-            hunts_leader: false,
+            targets_leader: false,
             outage: false,
-            every_us: 0,
+            interval_us: 0,
         };
-        let outage = size > 1 && chance.below(8) == 0;
-        let every_us = if outage { 20_000 * MS } else { 150 * MS + chance.below(1_500 * MS) };
-        Faults { every_us, outage, hunts_leader: size > 1 && chance.below(2) == 0, ..faults }
+        let outage = size > 1 && rng.below(8) == 0;
+        let interval_us = if outage { 20_000 * MS } else { 150 * MS + rng.below(1_500 * MS) };
+        Faults { interval_us, outage, targets_leader: size > 1 && rng.below(2) == 0, ..faults }
     }
 }
 
 impl World {
     /// Causes the next fault.
-    pub(super) fn fault(&mut self) -> Result<(), Violation> {
+    pub(super) fn on_fault_due(&mut self) -> Result<(), Violation> {
         if self.phase != WorldPhase::Faults {
             return Ok(());
         }
-        let wait = self.chance.below(2 * self.faults.every_us) + MS;
+        let wait = self.rng.below(2 * self.faults.interval_us) + MS;
         self.after(wait, WorldEvent::Fault);
         self.cause_fault()
     }
@@ -72,42 +72,42 @@ impl World {
     pub(super) fn cause_fault(&mut self) -> Result<(), Violation> {
         let n = self.victim_of_fault();
         let faults = self.faults;
-        match self.chance.below(17) {
-            0..5 if faults.crashes => self.doom(n),
+        match self.rng.below(17) {
+            0..5 if faults.crashes => self.plan_crash(n),
             5 if faults.power_cuts => self.power_cut()?,
             6..9 if faults.partitions => self.partition(n),
-            9..11 if faults.breaks => {
+            9..11 if faults.disconnects => {
                 let other = (n + 1) % self.nodes.len();
-                let silently = self.chance.below(2) == 0;
+                let silently = self.rng.below(2) == 0;
                 if other != n {
                     self.disconnect(n, other, silently);
                 }
             }
             11..13 if faults.pauses => {
-                let takes = 20 * MS + self.chance.below(1_500 * MS);
+                let takes = 20 * MS + self.rng.below(1_500 * MS);
                 self.nodes[n].paused_until = self.time + takes;
-                self.say(format_args!("{n} pauses for {} ms", takes / MS));
+                self.trace(format_args!("{n} pauses for {} ms", takes / MS));
             }
             13 if faults.slow_disks => {
-                let flush_us = MS + self.chance.below(300 * MS);
+                let flush_us = MS + self.rng.below(300 * MS);
                 self.nodes[n].flush_us = flush_us;
-                let takes = self.chance.below(2_000 * MS);
-                self.say(format_args!("{n} has a slow disk: {flush_us} us"));
-                self.after(takes, WorldEvent::FastDisk(n));
+                let takes = self.rng.below(2_000 * MS);
+                self.trace(format_args!("{n} has a slow disk: {flush_us} us"));
+                self.after(takes, WorldEvent::SlowDiskEnds(n));
             }
             14 if faults.wall_jumps => {
-                self.nodes[n].clock.wall_ms = self.chance.below(4_000_000_000_000);
+                self.nodes[n].clock.wall_ms = self.rng.below(4_000_000_000_000);
             }
-            15 if faults.sync_errors && self.nodes[n].life.is_some() => {
-                self.say(format_args!("{n} has a disk that does not sync"));
+            15 if faults.sync_errors && self.nodes[n].process.is_some() => {
+                self.trace(format_args!("{n} has a disk that does not sync"));
                 self.nodes[n].disk.fail_syncs();
             }
             16 if faults.full_disks => {
                 let disk = &self.nodes[n].disk;
-                disk.limit(Some(disk.used() + self.chance.below(10_000)));
-                let takes = self.chance.below(2_000 * MS);
-                self.say(format_args!("{n} has a full disk"));
-                self.after(takes, WorldEvent::LargeDisk(n));
+                disk.limit(Some(disk.used() + self.rng.below(10_000)));
+                let takes = self.rng.below(2_000 * MS);
+                self.trace(format_args!("{n} has a full disk"));
+                self.after(takes, WorldEvent::FullDiskEnds(n));
             }
             _ => {}
         }
@@ -115,44 +115,47 @@ impl World {
     }
 
     fn victim_of_fault(&mut self) -> usize {
-        let any = self.chance.index_below(self.nodes.len());
-        if !self.faults.hunts_leader || self.chance.below(2) == 0 {
+        let any = self.rng.index_below(self.nodes.len());
+        if !self.faults.targets_leader || self.rng.below(2) == 0 {
             return any;
         }
-        self.nodes.iter().position(Node::decides).unwrap_or(any)
+        self.nodes.iter().position(Node::is_active_leader).unwrap_or(any)
     }
 
     /// Plans a crash of a node at a random point of its work. If the node does not reach this
     /// point, it crashes after a while.
-    pub(super) fn doom(&mut self, n: usize) {
-        let at = match self.chance.below(8) {
-            0..=4 => Boundary::Effects(1 + self.chance.index_below(KINDS)),
-            5 | 6 => Boundary::Writing(self.chance.below(5)),
-            _ => Boundary::Snapshot(self.chance.below(6)),
+    pub(super) fn plan_crash(&mut self, n: usize) {
+        let at = match self.rng.below(8) {
+            0..=4 => CrashPoint::Effects(1 + self.rng.index_below(KINDS)),
+            5 | 6 => CrashPoint::Writing(self.rng.below(5)),
+            _ => CrashPoint::Snapshot(self.rng.below(6)),
         };
-        let death = self.draw_death();
-        if let Some(life) = &mut self.nodes[n].life {
-            life.doom = Some(PlannedCrash { at, death });
-            self.for_life(n, 400 * MS, |node, life| WorldEvent::Doom { node, life });
+        let crash = self.draw_crash();
+        if let Some(process) = &mut self.nodes[n].process {
+            process.crash_plan = Some(PlannedCrash { at, crash });
+            self.for_process(n, 400 * MS, |node, process| WorldEvent::CrashDeadline {
+                node,
+                process,
+            });
         }
     }
 
-    pub(super) fn draw_death(&mut self) -> Death {
-        let power = self.chance.below(2) == 0;
-        let unsynced = match self.chance.below(4) {
-            _ if !power => Unsynced::Kept,
+    pub(super) fn draw_crash(&mut self) -> Crash {
+        let is_power_loss = self.rng.below(2) == 0;
+        let unsynced = match self.rng.below(4) {
+            _ if !is_power_loss => Unsynced::Kept,
             0 => Unsynced::Lost,
-            1 => Unsynced::Prefix(self.chance.index_below(600)),
-            _ => Unsynced::Torn(self.chance.next()),
+            1 => Unsynced::Prefix(self.rng.index_below(600)),
+            _ => Unsynced::Torn(self.rng.next()),
         };
-        Death { unsynced, power, down_us: 10 * MS + self.chance.below(2_500 * MS) }
+        Crash { unsynced, is_power_loss, down_us: 10 * MS + self.rng.below(2_500 * MS) }
     }
 
     /// Crashes all nodes at once by a power failure.
     pub(super) fn power_cut(&mut self) -> Result<(), Violation> {
         for n in 0..self.nodes.len() {
-            let death = self.draw_death();
-            self.kill(n, Death { power: true, ..death })?;
+            let crash = self.draw_crash();
+            self.kill(n, Crash { is_power_loss: true, ..crash })?;
         }
         Ok(())
     }
@@ -160,41 +163,41 @@ impl World {
     /// Blocks some directions of the network for a while: around one node, to or from it, or
     /// between two groups.
     fn partition(&mut self, n: usize) {
-        if self.profile.is_wired && self.chance.below(2) == 0 {
+        if self.profile.has_managed_links && self.rng.below(2) == 0 {
             return self.isolate_all();
         }
         let others: Vec<usize> = (0..self.nodes.len()).filter(|other| *other != n).collect();
-        let mut ways = Vec::new();
+        let mut links = Vec::new();
         // If true, both sides learn at once that the connections are lost. Otherwise, they only
         // notice the silence.
         let mut reset = false;
-        match self.chance.below(8) {
-            0 | 1 => ways.extend(others.iter().flat_map(|other| [(n, *other), (*other, n)])),
+        match self.rng.below(8) {
+            0 | 1 => links.extend(others.iter().flat_map(|other| [(n, *other), (*other, n)])),
             5 | 6 => {
-                ways.extend(others.iter().flat_map(|other| [(n, *other), (*other, n)]));
+                links.extend(others.iter().flat_map(|other| [(n, *other), (*other, n)]));
                 reset = true;
             }
             7 if others.len() > 2 => {
-                let first = self.chance.index_below(others.len());
-                let near = self.chance.index_below(others.len() / 2) + 1;
+                let first = self.rng.index_below(others.len());
+                let near = self.rng.index_below(others.len() / 2) + 1;
                 let side = others.iter().cycle().skip(first).take(near).copied();
                 let side: Vec<usize> = side.chain([n]).collect();
                 for far in others.iter().copied().filter(|other| !side.contains(other)) {
-                    ways.extend(side.iter().flat_map(|near| [(*near, far), (far, *near)]));
+                    links.extend(side.iter().flat_map(|near| [(*near, far), (far, *near)]));
                 }
-                reset = self.chance.below(2) == 0;
+                reset = self.rng.below(2) == 0;
             }
-            2 => ways.extend(others.iter().map(|other| (n, *other))),
-            3 => ways.extend(others.iter().map(|other| (*other, n))),
+            2 => links.extend(others.iter().map(|other| (n, *other))),
+            3 => links.extend(others.iter().map(|other| (*other, n))),
             _ => {
-                let place = self.chance.index_below(others.len());
-                ways.extend(others.get(place).map(|other| (n, *other)));
-                ways.extend(others.get(place).map(|other| (*other, n)));
+                let place = self.rng.index_below(others.len());
+                links.extend(others.get(place).map(|other| (n, *other)));
+                links.extend(others.get(place).map(|other| (*other, n)));
             }
         }
-        let takes = 50 * MS + self.chance.below(3_000 * MS);
-        self.say(format_args!("blocked for {} ms: {ways:?}", takes / MS));
-        self.cut(&ways, takes, reset);
+        let takes = 50 * MS + self.rng.below(3_000 * MS);
+        self.trace(format_args!("blocked for {} ms: {links:?}", takes / MS));
+        self.cut(&links, takes, reset);
     }
 
     /// Blocks the whole network, so that there is no leader. All nodes keep running, and the
@@ -202,17 +205,17 @@ impl World {
     fn isolate_all(&mut self) {
         let nodes = self.nodes.len();
         let pairs = (0..nodes).flat_map(|from| (0..nodes).map(move |to| (from, to)));
-        let ways: Vec<(usize, usize)> = pairs.filter(|(from, to)| from != to).collect();
-        let takes = 500 * MS + self.chance.below(3_500 * MS);
-        self.say(format_args!("all nodes are isolated for {} ms", takes / MS));
-        let reset = self.chance.below(2) == 0;
-        self.cut(&ways, takes, reset);
+        let links: Vec<(usize, usize)> = pairs.filter(|(from, to)| from != to).collect();
+        let takes = 500 * MS + self.rng.below(3_500 * MS);
+        self.trace(format_args!("all nodes are isolated for {} ms", takes / MS));
+        let reset = self.rng.below(2) == 0;
+        self.cut(&links, takes, reset);
     }
 
-    pub(super) fn cut(&mut self, ways: &[(usize, usize)], takes: u64, reset: bool) {
-        for (from, to) in ways {
+    pub(super) fn cut(&mut self, links: &[(usize, usize)], takes: u64, reset: bool) {
+        for (from, to) in links {
             self.block(*from, *to);
-            self.after(takes, WorldEvent::Free(*from, *to));
+            self.after(takes, WorldEvent::Unblock(*from, *to));
             if reset {
                 self.disconnect(*from, *to, false);
             }
@@ -220,34 +223,35 @@ impl World {
     }
 
     /// Makes a node unreachable for so long that the others declare it lost (`SESSION_LEASE_S`).
-    pub(super) fn outage(&mut self) -> Result<(), Violation> {
-        let n = self.chance.index_below(self.nodes.len());
-        let takes = OUTAGE_US + self.chance.below(3_000 * MS);
-        if self.chance.below(2) == 0 {
-            let death = self.draw_death();
-            return self.kill(n, Death { down_us: takes, ..death });
+    pub(super) fn begin_outage(&mut self) -> Result<(), Violation> {
+        let n = self.rng.index_below(self.nodes.len());
+        let takes = OUTAGE_US + self.rng.below(3_000 * MS);
+        if self.rng.below(2) == 0 {
+            let crash = self.draw_crash();
+            return self.kill(n, Crash { down_us: takes, ..crash });
         }
         let others = (0..self.nodes.len()).filter(|other| *other != n);
-        let ways: Vec<(usize, usize)> = others.flat_map(|other| [(n, other), (other, n)]).collect();
-        self.say(format_args!("{n} is away for {} ms", takes / MS));
-        self.cut(&ways, takes, false);
+        let links: Vec<(usize, usize)> =
+            others.flat_map(|other| [(n, other), (other, n)]).collect();
+        self.trace(format_args!("{n} is away for {} ms", takes / MS));
+        self.cut(&links, takes, false);
         Ok(())
     }
 
     /// Breaks a link of the leader for the rest of the run, if a third member can take over (L12).
     pub(super) fn break_link_of_leader(&mut self) -> Result<(), Violation> {
         let members = self.members();
-        let leader = members.iter().copied().find(|n| self.nodes[*n].decides());
+        let leader = members.iter().copied().find(|n| self.nodes[*n].is_active_leader());
         let other = members.iter().copied().find(|n| Some(*n) != leader);
         let Some((leader, other)) = leader.zip(other) else { return Ok(()) };
         if members.len() < 3 {
             return Ok(());
         }
-        self.say(format_args!("the link between {leader} and {other} breaks"));
+        self.trace(format_args!("the link between {leader} and {other} breaks"));
         self.cut(&[(leader, other), (other, leader)], 10 * OUTAGE_US, true);
         // Links that have failed repeatedly count as broken for a while, so the leader may stay so long.
         let end = self.time + (UNSTEADY_LINK_MS + BROKEN_LINK_MS) * MS;
-        while self.time < end && [leader, other].iter().any(|n| self.nodes[*n].decides()) {
+        while self.time < end && [leader, other].iter().any(|n| self.nodes[*n].is_active_leader()) {
             self.run_until(self.time + 2 * BROKEN_LINK_MS * MS)?;
         }
         Ok(())
@@ -255,10 +259,10 @@ impl World {
 
     /// Ends all faults.
     pub(super) fn heal(&mut self) -> Result<(), Violation> {
-        self.say(format_args!("healed"));
-        self.free_all();
-        self.network.weather.clear();
-        self.ambush.clear();
+        self.trace(format_args!("healed"));
+        self.unblock_all();
+        self.network.quality.end_losses();
+        self.held_strays.clear();
         for n in 0..self.nodes.len() {
             self.nodes[n].paused_until = self.time;
             self.nodes[n].flush_us = 2 * MS;
@@ -266,10 +270,10 @@ impl World {
             // This cancels the planned faults of the disk. Data that is not durable yet is neither
             // lost nor made durable.
             self.nodes[n].disk.restart(Unsynced::Kept);
-            if let Some(life) = &mut self.nodes[n].life {
-                life.doom = None;
+            if let Some(process) = &mut self.nodes[n].process {
+                process.crash_plan = None;
             }
-            if self.nodes[n].life.is_none() {
+            if self.nodes[n].process.is_none() {
                 self.start(n)?;
             }
         }

@@ -41,17 +41,17 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use world::{MS, World, WorldEvent, WorldPhase};
 
 /// The time at which the faults begin.
-const CALM_US: u64 = 1_500 * MS;
+const WARM_UP_US: u64 = 1_500 * MS;
 /// The length of the fault phase if a node is unreachable until the others declare it lost.
-const LONG_US: u64 = 38_000 * MS;
+const OUTAGE_PHASE_US: u64 = 38_000 * MS;
 /// The time without faults in which clients continue, which is ten election timeouts. Afterwards,
 /// there must be a leader (V1).
-const HEALED_US: u64 = 5_000 * MS;
+const RECOVERY_US: u64 = 5_000 * MS;
 /// The time without faults after which every request must have an outcome (V2, V7).
-const QUIET_US: u64 = 20_000 * MS;
+const DRAIN_US: u64 = 20_000 * MS;
 /// The time after which a write and a read must have succeeded on a node (V4). It is longer than
 /// `PREPARE_TIMEOUT_MS`, because a change can wait that long for a lost answer of a member.
-const PROBE_US: u64 = 15_000 * MS;
+const PROBE_WAIT_US: u64 = 15_000 * MS;
 
 /// The options of a run.
 #[derive(Debug, Clone, Copy)]
@@ -131,10 +131,10 @@ pub fn simulate(seed: u64, options: Options, model: &Model, sink: Option<Sink>) 
     };
     let mut world = World::new(seed, options.nodes, model, options.rules, sink);
     let outcome = catch_unwind(AssertUnwindSafe(|| match options.scenario {
-        Some(scenario) => world.live_scenario(scenario),
-        None if options.is_pair => world.live_pair(),
-        None if options.is_attended => world.live_attended(),
-        None => world.live(),
+        Some(scenario) => world.run_scenario(scenario),
+        None if options.is_pair => world.run_pair(),
+        None if options.is_attended => world.run_virtual_ip(),
+        None => world.run_random(),
     }));
     let violation = match outcome {
         Ok(Ok(())) => None,
@@ -146,7 +146,7 @@ pub fn simulate(seed: u64, options: Options, model: &Model, sink: Option<Sink>) 
         }
     };
     if let Some(violation) = &violation {
-        world.say(format_args!("{}: {}", violation.property, violation.what));
+        world.trace(format_args!("{}: {}", violation.property, violation.what));
     }
     Report {
         trace: world.digest().to_string(),
@@ -158,92 +158,92 @@ pub fn simulate(seed: u64, options: Options, model: &Model, sink: Option<Sink>) 
 
 impl World {
     /// Runs all phases.
-    fn live(&mut self) -> Result<(), Violation> {
+    fn run_random(&mut self) -> Result<(), Violation> {
         for n in 0..self.nodes.len() {
-            let wait = self.chance.below(100 * MS);
+            let wait = self.rng.below(100 * MS);
             self.after(wait, WorldEvent::Start(n));
         }
         for c in 0..self.clients.len() {
-            let wait = self.chance.below(CALM_US);
+            let wait = self.rng.below(WARM_UP_US);
             self.act_soon(c, wait);
         }
-        self.after(CALM_US, WorldEvent::Fault);
-        if self.profile.is_growing {
-            self.after(CALM_US, WorldEvent::Join);
+        self.after(WARM_UP_US, WorldEvent::Fault);
+        if self.profile.changes_members {
+            self.after(WARM_UP_US, WorldEvent::Join);
         }
-        let mut trouble = 4_000 * MS + self.chance.below(6_000 * MS);
+        let mut faults_us = 4_000 * MS + self.rng.below(6_000 * MS);
         if self.faults.outage {
-            self.after(CALM_US + 500 * MS, WorldEvent::Outage);
-            trouble = LONG_US;
+            self.after(WARM_UP_US + 500 * MS, WorldEvent::Outage);
+            faults_us = OUTAGE_PHASE_US;
         }
-        self.run_with_status_check(CALM_US + trouble)?;
+        self.run_with_status_check(WARM_UP_US + faults_us)?;
         self.phase = WorldPhase::Healed;
-        if self.profile.is_wired {
+        if self.profile.has_managed_links {
             self.power_cut()?;
         }
         self.heal()?;
-        self.run_until(self.time + HEALED_US + self.alone_us())?;
-        if !self.nodes.iter().any(Node::decides) {
+        self.run_until(self.time + RECOVERY_US + self.reconnect_us())?;
+        if !self.nodes.iter().any(Node::is_active_leader) {
             self.trace_nodes();
             return Err(Violation::new("V1", "there is no leader"));
         }
-        self.come_to_rest()?;
+        self.quiesce()?;
         if self.profile.has_views {
-            self.settle_views()?;
+            self.repair_views()?;
         }
         if self.profile.applications_edit {
             self.overtake_participant_validation()?;
             self.probe_own_edits()?;
         }
-        if self.profile.has_roles {
-            self.lose_leader_for_good()?;
-        } else if self.is_separated_later() {
+        if self.profile.has_witness {
+            self.destroy_leader()?;
+        } else if self.has_separation() {
             self.separate_by_change()?;
         } else if !self.has_disaster() {
             self.break_link_of_leader()?;
         }
         self.probe_all()?;
         self.converge()?;
-        if self.has_stand_ins() {
+        if self.has_late_applications() {
             self.restart_without_application()?;
         }
         self.wait_for_applications()?;
-        self.oracle.conclude()?;
-        self.play_endings()
+        self.oracle.check_at_end()?;
+        self.run_final_phase()
     }
 
     /// Runs the scenarios that the seed has chosen for a cluster that is whole again.
-    fn play_endings(&mut self) -> Result<(), Violation> {
+    fn run_final_phase(&mut self) -> Result<(), Violation> {
         if self.has_seeds() {
-            membership::founding::check(&mut self.chance, self.founders, self.rules)?;
-            self.scale()?;
+            membership::founding::check(&mut self.rng, self.founders, self.rules)?;
+            self.run_scaling()?;
             self.rejoin_after_flip()?;
-            self.loop_as_leader()?;
+            self.hang_leader()?;
         }
         if self.is_one_device() {
             self.work_as_one_device()?;
-            self.lock_parts()?;
-            self.edit_beyond_a_rollback()?;
+            self.run_partial_locks()?;
+            self.edit_across_rollback()?;
         }
         if self.has_upgrade() {
-            self.upgrade()?;
+            self.run_upgrade()?;
         }
         // This comes last, because a member stays dead.
         if self.has_seeds() {
-            self.share()?;
+            self.run_sharing()?;
         } else if self.is_one_device() {
             self.end_web_logins()?;
-            self.outlast_device_faults()?;
+            self.check_handovers_end()?;
         }
-        if self.has_disaster() { self.disaster() } else { Ok(()) }
+        if self.has_disaster() { self.run_disaster() } else { Ok(()) }
     }
 
     /// Waits until all requests have an outcome (V2), and neither a joint configuration (V5) nor a
     /// confirmed commit (V7) is left.
-    fn come_to_rest(&mut self) -> Result<(), Violation> {
-        self.phase = WorldPhase::Quiet;
-        let end = self.time + QUIET_US;
-        while let Some(what) = self.unfinished() {
+    fn quiesce(&mut self) -> Result<(), Violation> {
+        self.phase = WorldPhase::Draining;
+        let end = self.time + DRAIN_US;
+        while let Some(what) = self.unfinished_work() {
             if self.time >= end {
                 self.trace_nodes();
                 let is_joint = !self.oracle.history.last_electorate().before.is_empty();
@@ -259,7 +259,7 @@ impl World {
     /// Waits until all clients have carried out their plans (V2). Their changes may be validated one
     /// after the other.
     fn wait_for_clients(&mut self) -> Result<(), Violation> {
-        let end = self.time + QUIET_US * u64::try_from(self.nodes.len()).unwrap();
+        let end = self.time + DRAIN_US * u64::try_from(self.nodes.len()).unwrap();
         while let Some(c) = self.clients.iter().position(|client| !client.is_idle()) {
             ensure("V2", self.time < end, || format!("client {c} waits for a reply"))?;
             self.run_until(self.time + 20 * MS)?;
@@ -276,19 +276,19 @@ impl World {
 
     fn trace_nodes(&mut self) {
         for n in self.members() {
-            if let Some(life) = &self.nodes[n].life {
-                let standing = life.agent.describe_state();
-                self.say(format_args!("{n}: {standing}"));
+            if let Some(process) = &self.nodes[n].process {
+                let description = process.agent.describe_state();
+                self.trace(format_args!("{n}: {description}"));
             }
         }
     }
 
-    fn unfinished(&self) -> Option<String> {
+    fn unfinished_work(&self) -> Option<String> {
         let client = self.clients.iter().position(|client| !client.is_idle());
         if let Some(c) = client {
             return Some(format!("client {c} waits for a reply: {:?}", self.clients[c].waits()));
         }
-        if self.oracle.history.is_pending() {
+        if self.oracle.history.has_pending_commit() {
             return Some("a confirmed commit is still pending".to_owned());
         }
         if self.oracle.history.last_state().is_read_only {
@@ -307,18 +307,18 @@ impl World {
             if !self.is_member(n) {
                 return Some(format!("{n} does not know that it was removed"));
             }
-            let Some(life) = &node.life else { return Some(format!("{n} is down")) };
-            let pending = life.agent.inspect().pending_count;
-            (pending > 0 || !life.ready)
-                .then(|| format!("{n} has {pending} open requests, ready: {}", life.ready))
+            let Some(process) = &node.process else { return Some(format!("{n} is down")) };
+            let pending = process.agent.inspect().pending_count;
+            (pending > 0 || !process.ready)
+                .then(|| format!("{n} has {pending} open requests, ready: {}", process.ready))
         })
     }
 
     /// Checks that a new write and a new read succeed on each node (V1, V4).
     fn probe_all(&mut self) -> Result<(), Violation> {
-        (self.phase, self.profile.refusals) = (WorldPhase::Probe, 0);
+        (self.phase, self.profile.refusal_rate) = (WorldPhase::Probe, 0);
         for n in self.members() {
-            let (before, end) = (self.oracle.counts, self.time + PROBE_US);
+            let (before, end) = (self.oracle.counts, self.time + PROBE_WAIT_US);
             let revision = self.oracle.acknowledged;
             let done =
                 |checks::oracle::Oracle { counts, acknowledged, .. }: &checks::oracle::Oracle| {
@@ -347,12 +347,12 @@ impl World {
     /// Waits until all nodes have applied the whole log (V3). The content was already compared
     /// entry by entry.
     fn converge(&mut self) -> Result<(), Violation> {
-        let end = self.time + PROBE_US;
+        let end = self.time + PROBE_WAIT_US;
         loop {
             let last = self.oracle.history.len();
             let applied = |n: usize| {
-                let life = self.nodes[n].life.as_ref();
-                life.map_or(0, |life| life.agent.inspect().applied.index.0)
+                let process = self.nodes[n].process.as_ref();
+                process.map_or(0, |process| process.agent.inspect().applied.index.0)
             };
             let behind = self.members().into_iter().find(|n| applied(*n) != last);
             let Some(n) = behind else { return Ok(()) };

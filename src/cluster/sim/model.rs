@@ -34,7 +34,7 @@ const ENTRIES: [&str; 4] = ["e0", "e1", "e2", "e3"];
 
 /// A place in the data that holds a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Spot {
+pub(super) enum EditTarget {
     Leaf(usize),
     Entry(usize),
     /// The leaf that a participant writes.
@@ -42,7 +42,7 @@ pub(super) enum Spot {
 }
 
 /// The number of places for values.
-pub(super) const SPOTS: usize = LEAFS.len() + ENTRIES.len();
+pub(super) const TARGETS: usize = LEAFS.len() + ENTRIES.len();
 
 /// The compiled model.
 #[derive(Clone)]
@@ -55,7 +55,7 @@ pub struct Model {
     pub(super) device: NodeId,
     leafs: Vec<NodeId>,
     stamp: NodeId,
-    limited: NodeId,
+    limited_leaf: NodeId,
     list: NodeId,
     key: NodeId,
     value: NodeId,
@@ -66,8 +66,8 @@ impl Model {
     pub fn new() -> Self {
         let next_text = TEXT.replace("container c {", "container c { description new;");
         let [schema, next_schema] = [[TEXT, &next_text], [&next_text, TEXT]].map(|[own, other]| {
-            let schema = compiled(own);
-            schema.set_earlier_models(vec![compiled(other)]);
+            let schema = compile_schema(own);
+            schema.set_earlier_models(vec![compile_schema(other)]);
             schema
         });
         let child = |parent, name: &str| match schema.child(parent, Some("urn:m"), name) {
@@ -80,34 +80,45 @@ impl Model {
         let (stamp, limited) = (child(Some(top), "stamp"), child(Some(top), "limited"));
         let (key, value) = (child(Some(list), "k"), child(Some(list), "v"));
         let device = child(None, "d");
-        Self { schema, next_schema, top, device, leafs, stamp, limited, list, key, value }
+        Self {
+            schema,
+            next_schema,
+            top,
+            device,
+            leafs,
+            stamp,
+            limited_leaf: limited,
+            list,
+            key,
+            value,
+        }
     }
 
     /// Returns the place with this number.
-    pub(super) fn spot(&self, number: usize) -> Spot {
+    pub(super) fn target_at(&self, number: usize) -> EditTarget {
         match number.checked_sub(LEAFS.len()) {
-            None => Spot::Leaf(number),
-            Some(entry) => Spot::Entry(entry),
+            None => EditTarget::Leaf(number),
+            Some(entry) => EditTarget::Entry(entry),
         }
     }
 
     /// Returns the schema path of a place.
-    pub(super) fn path(&self, spot: Spot) -> Vec<NodeId> {
-        let node = match spot {
-            Spot::Leaf(number) => self.leafs[number],
-            Spot::Entry(_) => self.list,
-            Spot::Stamp => self.stamp,
+    pub(super) fn path(&self, target: EditTarget) -> Vec<NodeId> {
+        let node = match target {
+            EditTarget::Leaf(number) => self.leafs[number],
+            EditTarget::Entry(_) => self.list,
+            EditTarget::Stamp => self.stamp,
         };
         vec![self.top, node]
     }
 
     /// Returns an edit that writes `value`.
-    pub(super) fn set(&self, spot: Spot, value: &str) -> Edit {
+    pub(super) fn set(&self, target: EditTarget, value: &str) -> Edit {
         let merge = EditOperation::Merge;
-        self.edit(match spot {
-            Spot::Leaf(number) => leaf(self.leafs[number], merge, value),
-            Spot::Stamp => leaf(self.stamp, merge, value),
-            Spot::Entry(number) => {
+        self.edit(match target {
+            EditTarget::Leaf(number) => leaf(self.leafs[number], merge, value),
+            EditTarget::Stamp => leaf(self.stamp, merge, value),
+            EditTarget::Entry(number) => {
                 let value = leaf(self.value, merge, value);
                 self.entry(number, merge, Some(value))
             }
@@ -115,38 +126,38 @@ impl Model {
     }
 
     /// Returns an edit that removes the value, if there is one.
-    pub(super) fn remove(&self, spot: Spot) -> Edit {
+    pub(super) fn remove(&self, target: EditTarget) -> Edit {
         let remove = EditOperation::Remove;
         let absent = |node| EditNode { value: EditValue::Absent, ..leaf(node, remove, "") };
-        self.edit(match spot {
-            Spot::Leaf(number) => absent(self.leafs[number]),
-            Spot::Stamp => absent(self.stamp),
-            Spot::Entry(number) => self.entry(number, remove, None),
+        self.edit(match target {
+            EditTarget::Leaf(number) => absent(self.leafs[number]),
+            EditTarget::Stamp => absent(self.stamp),
+            EditTarget::Entry(number) => self.entry(number, remove, None),
         })
     }
 
     /// Returns an edit that validation rejects.
-    pub(super) fn invalid(&self) -> Edit {
-        self.edit(leaf(self.limited, EditOperation::Merge, "13"))
+    pub(super) fn invalid_edit(&self) -> Edit {
+        self.edit(leaf(self.limited_leaf, EditOperation::Merge, "13"))
     }
 
     /// Returns the values in a tree.
-    pub(super) fn values(&self, tree: &Tree) -> BTreeMap<Spot, String> {
+    pub(super) fn values(&self, tree: &Tree) -> BTreeMap<EditTarget, String> {
         let mut values = BTreeMap::new();
         let Some(ChildRef::Container(top)) = tree.root.get(self.top) else { return values };
         for (number, node) in self.leafs.iter().enumerate() {
             if let Some(text) = top.leaf(*node) {
-                values.insert(Spot::Leaf(number), text.to_owned());
+                values.insert(EditTarget::Leaf(number), text.to_owned());
             }
         }
         if let Some(text) = top.leaf(self.stamp) {
-            values.insert(Spot::Stamp, text.to_owned());
+            values.insert(EditTarget::Stamp, text.to_owned());
         }
         if let Some(ChildRef::List(list)) = top.get(self.list) {
             for (number, name) in ENTRIES.iter().enumerate() {
                 let entry = list.get(&self.schema.list_key(self.list, &[Text::new(name)]));
                 if let Some(text) = entry.and_then(|entry| entry.leaf(self.value)) {
-                    values.insert(Spot::Entry(number), text.to_owned());
+                    values.insert(EditTarget::Entry(number), text.to_owned());
                 }
             }
         }
@@ -182,7 +193,7 @@ impl Default for Model {
     }
 }
 
-fn compiled(text: &str) -> Arc<Schema> {
+fn compile_schema(text: &str) -> Arc<Schema> {
     let options = CompileOptions {
         modules: vec![("m".to_owned(), None)],
         sources: vec![("m".to_owned(), text.into())],

@@ -1,8 +1,8 @@
 //! The kind of load and faults that a seed chooses for a run.
 
 use super::faults::Faults;
-use super::membership::roles::has_roles;
-use super::model::SPOTS;
+use super::membership::roles::has_witness;
+use super::model::TARGETS;
 use super::workload::applications::ApplicationMix;
 use super::workload::node_local_data::has_views;
 use super::workload::participants::have_pipelines;
@@ -16,53 +16,53 @@ pub(super) struct RunProfile {
     /// True if clients only edit and read, so that there are more edits and reads.
     pub(super) is_simple: bool,
     /// True if nodes join and members are removed.
-    pub(super) is_growing: bool,
+    pub(super) changes_members: bool,
     /// True if nodes join in pairs.
-    pub(super) by_twos: bool,
+    pub(super) joins_in_pairs: bool,
     /// True if removed members send false messages.
-    pub(super) have_liars: bool,
+    pub(super) has_liars: bool,
     /// The factor by which clients are slower than usual.
-    pub(super) pace: u64,
+    pub(super) slowdown: u64,
     /// The number of places for values. With fewer places, more requests conflict.
-    pub(super) spots: usize,
+    pub(super) target_count: usize,
     /// The percentage of plans that are requests of an operator: changes of leader, policy and
     /// membership.
-    pub(super) operations: u64,
+    pub(super) admin_rate: u64,
     /// The percentage of plans that remove a value, which may be absent.
-    pub(super) removals: u64,
+    pub(super) removal_rate: u64,
     /// The percentage of calls that participants reject. If it is 0, none is late either, and
     /// applications reject nothing.
-    pub(super) refusals: u64,
+    pub(super) refusal_rate: u64,
     /// The number of steps that an evaluation may take on the agent's thread. If it is low, more
     /// evaluations run outside this thread.
-    pub(super) steps_at_once: u64,
+    pub(super) inline_steps_max: u64,
     /// True if several sessions send the same confirmation with a persist-id at the same time.
-    pub(super) echoes: bool,
+    pub(super) duplicates_confirms: bool,
     /// True if clients name their edits, and repeat them later, whatever the outcome was.
-    pub(super) repeats: bool,
+    pub(super) retries: bool,
     /// True if the links between the nodes depend on their participants (see `checks/isolated_nodes.rs`).
-    pub(super) is_wired: bool,
+    pub(super) has_managed_links: bool,
     /// The newest feature level of the first programs.
     pub(super) first_level: FeatureLevel,
-    pub(super) cast: ApplicationMix,
+    pub(super) app_mix: ApplicationMix,
     /// True if the applications also edit running (see `workload/own_edits.rs`).
     pub(super) applications_edit: bool,
     /// True if there are node-local data (see `workload/node_local_data.rs`).
     pub(super) has_views: bool,
     /// True if there are a witness, learners and maintenance (see `membership/roles.rs`).
-    pub(super) has_roles: bool,
+    pub(super) has_witness: bool,
 }
 
 /// In some runs, makes the links between the nodes depend on their participants, and excludes the
 /// faults that would disturb this.
-pub(super) fn wire(
+pub(super) fn with_managed_links(
     seed: u64,
-    may_be_wired: bool,
-    habits: RunProfile,
+    may_manage_links: bool,
+    profile: RunProfile,
     faults: Faults,
 ) -> (RunProfile, Faults) {
-    if !may_be_wired || SplitMix64::new(seed ^ 0xA10E).below(6) != 0 {
-        return (habits, faults);
+    if !may_manage_links || SplitMix64::new(seed ^ 0xA10E).below(6) != 0 {
+        return (profile, faults);
     }
     let faults = Faults {
         partitions: true,
@@ -72,27 +72,27 @@ pub(super) fn wire(
         full_disks: false,
         ..faults
     };
-    (RunProfile { is_wired: true, is_simple: false, ..habits }, faults)
+    (RunProfile { has_managed_links: true, is_simple: false, ..profile }, faults)
 }
 
 /// Returns the profile and the number of linked participants. Most runs with applications have none,
 /// because they validate every change, one at a time.
 pub(super) fn with_applications(
     seed: u64,
-    habits: RunProfile,
+    profile: RunProfile,
     participants: u32,
 ) -> (RunProfile, u32) {
-    let least = u32::from(habits.is_wired || have_pipelines(seed));
-    if habits.cast == ApplicationMix::Nobody {
-        return (habits, participants.max(least));
+    let least = u32::from(profile.has_managed_links || have_pipelines(seed));
+    if profile.app_mix == ApplicationMix::Absent {
+        return (profile, participants.max(least));
     }
     let participants = if seed.is_multiple_of(3) { participants } else { 0 };
-    (RunProfile { spots: SPOTS, ..habits }, participants.max(least))
+    (RunProfile { target_count: TARGETS, ..profile }, participants.max(least))
 }
 
 /// Returns the number of steps that an evaluation may take on the agent's thread. In some runs,
 /// this is zero, or only enough for rebasing or for small changes.
-pub(super) fn steps_at_once(seed: u64) -> u64 {
+pub(super) fn inline_steps_max(seed: u64) -> u64 {
     match (seed % 16, seed / 16 % 3) {
         (3 | 4 | 10 | 15, 0) => 0,
         (3 | 4 | 10 | 15, 1) => 24,
@@ -103,7 +103,7 @@ pub(super) fn steps_at_once(seed: u64) -> u64 {
 
 /// Returns the newest feature level of the first programs. Some clusters can be upgraded during the run.
 pub(super) fn first_level(seed: u64) -> FeatureLevel {
-    let is_upgraded = seed % 5 == 2 && !has_views(seed) && !has_roles(seed);
+    let is_upgraded = seed % 5 == 2 && !has_views(seed) && !has_witness(seed);
     if is_upgraded { level::OLDEST } else { level::NEWEST }
 }
 

@@ -80,7 +80,7 @@ fn linked_participants_prepare_several_changes_at_once() {
 
 #[test]
 #[ignore = "slow"]
-fn members_keep_their_own_data() {
+fn members_keep_their_node_local_data() {
     let mut sum = Counts::default();
     for seed in (111..200).step_by(11).chain([243]) {
         sum += check(3, seed..seed + 1);
@@ -90,7 +90,7 @@ fn members_keep_their_own_data() {
 
 #[test]
 #[ignore = "slow"]
-fn clusters_get_out_of_trouble() {
+fn clusters_recover_by_witness_fallback_and_takeover() {
     let mut sum = Counts::default();
     for seed in [5, 16, 51, 91] {
         sum += check(3, seed..seed + 1);
@@ -235,13 +235,13 @@ fn no_change_passes_a_validator_unless_it_is_released() {
     assert!(sum.acknowledged > 100 && sum.refused > 50 && sum.crashes > 10, "{sum}");
 }
 
-fn attended() -> Options {
+fn vip_options() -> Options {
     Options { is_attended: true, ..Options::new(3) }
 }
 
 #[test]
 fn a_virtual_address_never_has_two_holders() {
-    let report = simulate(0, attended(), &Model::new(), None);
+    let report = simulate(0, vip_options(), &Model::new(), None);
     assert!(report.violation.is_none() && report.counts.address_changes > 30, "{report:?}");
 }
 

@@ -20,7 +20,7 @@ impl Trace {
     }
 
     /// Adds a line. `time` is in microseconds.
-    pub(super) fn say(&mut self, time: u64, what: fmt::Arguments<'_>) {
+    pub(super) fn add_line(&mut self, time: u64, what: fmt::Arguments<'_>) {
         self.line.clear();
         let (ms, us) = (time / 1000, time % 1000);
         // Writing to a String does not fail.

@@ -1,18 +1,18 @@
 //! The state of a run: virtual time, scheduled events, nodes, network and clients.
 
 use super::checks::oracle::{Oracle, Violation};
-use super::environment::network::{Network, NetworkQuality, Packet, Stray};
+use super::environment::network::{Network, NetworkQuality, Packet, StrayMessage};
 use super::environment::node::{Clock, Node, NodeInput, PublishedView};
 use super::faults::Faults;
 use super::membership::members::{JoiningNode, first_state};
-use super::membership::roles::has_roles;
+use super::membership::roles::has_witness;
 use super::membership::separation::LinkValue;
-use super::model::{Model, SPOTS, Spot};
+use super::model::{EditTarget, Model, TARGETS};
 use super::pair::{PairEvent, SimCard, SimPair};
 use super::run_profile::{
-    RunProfile, first_level, steps_at_once, stored_level, wire, with_applications,
+    RunProfile, first_level, inline_steps_max, stored_level, with_applications, with_managed_links,
 };
-use super::scripted::virtual_ip::SimAttendant;
+use super::scripted::virtual_ip::SimVipHelper;
 use super::trace::{Sink, Trace};
 use super::workload::applications::{ApplicationEvent, ApplicationMix};
 use super::workload::clients::SimClient;
@@ -42,7 +42,7 @@ pub(super) enum WorldPhase {
     /// There are no faults any more, and the clients continue.
     Healed,
     /// The clients finish their plans.
-    Quiet,
+    Draining,
     /// A client writes and reads on each node.
     Probe,
 }
@@ -52,76 +52,76 @@ pub(super) enum WorldEvent {
     /// The thread of a node processes its inputs, or does the work that is due.
     Wake {
         node: usize,
-        life: u64,
+        process: u64,
     },
     /// The thread of a node continues the effects that it had interrupted.
-    GoOn {
+    ContinueEffects {
         node: usize,
-        life: u64,
+        process: u64,
     },
     /// The disk has completed a write.
     Flushed {
         node: usize,
-        life: u64,
+        process: u64,
     },
     /// Another thread has completed the flush of the writes up to `last`.
     Synced {
         node: usize,
-        life: u64,
+        process: u64,
         last: ReadyNumber,
     },
     /// Another thread has completed a long write to the log.
     LongWritten {
         node: usize,
-        life: u64,
+        process: u64,
     },
     SnapshotTaken {
         node: usize,
-        life: u64,
+        process: u64,
     },
     /// The commit index is written to its own file. In a real node, another thread does this.
     Committed {
         node: usize,
-        life: u64,
+        process: u64,
         committed: LogPosition,
     },
     Hook {
         node: usize,
-        life: u64,
+        process: u64,
         call: CallId,
         answer: HookAnswer,
     },
     Application {
         node: usize,
-        life: u64,
+        process: u64,
         event: ApplicationEvent,
     },
     /// An evaluation outside the agent's thread ends.
     Evaluated {
         node: usize,
-        life: u64,
+        process: u64,
         started: Box<StartedEvaluation>,
     },
     /// A node crashes now if it has not reached the point of its planned crash.
-    Doom {
+    CrashDeadline {
         node: usize,
-        life: u64,
+        process: u64,
     },
     Start(usize),
-    FastDisk(usize),
-    LargeDisk(usize),
+    SlowDiskEnds(usize),
+    FullDiskEnds(usize),
     /// The connections of an agent that has ended by itself are closed.
-    Resume {
+    EndProcess {
         node: usize,
-        life: u64,
+        process: u64,
     },
     DryRun(super::final_phase::upgrade::SimDryRun),
     Deliver(Packet),
-    Stray(Stray),
+    Stray(StrayMessage),
     Connect(usize, usize),
     Broken(usize, usize, u64),
     Silent(usize, usize, u64),
-    Free(usize, usize),
+    Unblock(usize, usize),
     Client(usize),
     Read {
         client: usize,
@@ -135,7 +135,7 @@ pub(super) enum WorldEvent {
     Fault,
     Outage,
     /// The process `quorate attend` of a node acts.
-    Attend(usize),
+    VipHelperTick(usize),
     /// A new node wants to join.
     Join,
     Pair(PairEvent),
@@ -145,7 +145,7 @@ pub(super) enum WorldEvent {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Sent {
     pub(super) client: usize,
-    pub(super) spot: Spot,
+    pub(super) target: EditTarget,
     /// The value that it writes, which is also its name.
     pub(super) value: String,
     pub(super) at: u64,
@@ -156,7 +156,7 @@ pub(super) struct World {
     pub(super) time: u64,
     sequence: u64,
     queue: BTreeMap<(u64, u64), WorldEvent>,
-    pub(super) chance: SplitMix64,
+    pub(super) rng: SplitMix64,
     trace: Trace,
     pub(super) model: Model,
     pub(super) rules: Rules,
@@ -166,23 +166,23 @@ pub(super) struct World {
     pub(super) founders: usize,
     pub(super) device: super::final_phase::one_device::OneDevice,
     pub(super) sharing: super::final_phase::sharing::SimSharing,
-    pub(super) applicants: BTreeMap<ReplyTo, JoiningNode>,
+    pub(super) joining_nodes: BTreeMap<ReplyTo, JoiningNode>,
     pub(super) tokens_used: u8,
     pub(super) network: Network,
     pub(super) clients: Vec<SimClient>,
     /// Stray messages that are released when a new leader begins.
-    pub(super) ambush: Vec<Stray>,
+    pub(super) held_strays: Vec<StrayMessage>,
     /// The latest proposals of the last leader, if the rule `ProposalsStay` is disabled.
     pub(super) proposals: Vec<LogEntry>,
     pub(super) replies: BTreeMap<ReplyTo, usize>,
     /// The reads that wait for a read index, with the revision that they must see.
-    pub(super) proofs: BTreeMap<ReplyTo, (usize, SessionKey, Revision)>,
+    pub(super) index_reads: BTreeMap<ReplyTo, (usize, SessionKey, Revision)>,
     pub(super) next_reply: u64,
-    values: u64,
+    value_count: u64,
     pub(super) profile: RunProfile,
     /// The persist-ids that clients have used.
-    pub(super) tokens: Vec<String>,
-    pub(super) sent: Vec<Sent>,
+    pub(super) persist_ids: Vec<String>,
+    pub(super) sent_edits: Vec<Sent>,
     /// The number of participants of each node.
     pub(super) participants: u32,
     pub(super) oracle: Oracle,
@@ -191,24 +191,24 @@ pub(super) struct World {
     /// The value that the links between the nodes need, while that is tested (see `membership/separation.rs`).
     pub(super) link_value: Option<LinkValue>,
     /// The process `quorate attend` of each node, if the run has a virtual address (see `scripted/virtual_ip.rs`).
-    pub(super) attendants: Vec<SimAttendant>,
+    pub(super) vip_helpers: Vec<SimVipHelper>,
     pub(super) last_holder: Option<usize>,
     pub(super) pair: SimPair,
     pub(super) linearizable_reads: LinearizableReads,
 }
 
-fn weather(seed: u64, chance: &mut SplitMix64, is_hostile: bool) -> NetworkQuality {
-    let mut weather = NetworkQuality::draw(chance, is_hostile);
-    // This depends on the seed directly, as `by_twos` below. With this latency, members never
+fn draw_quality(seed: u64, rng: &mut SplitMix64, is_hostile: bool) -> NetworkQuality {
+    let mut quality = NetworkQuality::draw(rng, is_hostile);
+    // This depends on the seed directly, as `joins_in_pairs` below. With this latency, members never
     // get leases.
     if seed % 8 == 6 {
-        weather.latency_us = (30 * MS, 50 * MS);
+        quality.latency_us = (30 * MS, 50 * MS);
     }
-    weather
+    quality
 }
 
-fn participant_count(chance: &mut SplitMix64, is_hostile: bool) -> u32 {
-    u32::try_from(chance.below(6).saturating_sub(3)).unwrap_or(0).max(u32::from(is_hostile))
+fn participant_count(rng: &mut SplitMix64, is_hostile: bool) -> u32 {
+    u32::try_from(rng.below(6).saturating_sub(3)).unwrap_or(0).max(u32::from(is_hostile))
 }
 
 impl World {
@@ -220,45 +220,45 @@ impl World {
         rules: Rules,
         sink: Option<Sink>,
     ) -> Self {
-        let mut chance = SplitMix64::new(seed);
-        let faults = Faults::draw(&mut chance, size);
+        let mut rng = SplitMix64::new(seed);
+        let faults = Faults::draw(&mut rng, size);
         let outage = faults.outage;
         // In some runs, stray messages, changes of leader and rejections by participants are
         // frequent, so that messages of one term often arrive in the next.
-        let is_hostile = size > 1 && !outage && chance.below(4) == 0;
-        let weather = weather(seed, &mut chance, is_hostile);
-        let state = first_state(size, Seed(u128::from(chance.next())), stored_level(seed));
-        let nodes = founding_nodes(size, &mut chance);
+        let is_hostile = size > 1 && !outage && rng.below(4) == 0;
+        let quality = draw_quality(seed, &mut rng, is_hostile);
+        let state = first_state(size, Seed(u128::from(rng.next())), stored_level(seed));
+        let nodes = founding_nodes(size, &mut rng);
         let founders = nodes.iter().map(|node| node.incarnation).collect();
-        let participants = participant_count(&mut chance, is_hostile);
+        let participants = participant_count(&mut rng, is_hostile);
         let cast = ApplicationMix::from_seed(seed);
         let profile = RunProfile {
-            is_simple: chance.below(3) == 0,
-            is_growing: size > 1 && !outage && chance.below(4) == 0,
+            is_simple: rng.below(3) == 0,
+            changes_members: size > 1 && !outage && rng.below(4) == 0,
             // This depends on the seed directly. Another draw would change the runs of all other
             // seeds.
-            by_twos: matches!(seed % 5, 0 | 3),
-            steps_at_once: steps_at_once(seed),
-            have_liars: matches!(seed % 16, 3 | 4 | 6 | 10 | 15),
-            pace: if outage { 20 } else { 1 },
-            spots: if chance.below(2) == 0 { 2 } else { SPOTS },
-            operations: if is_hostile { 25 } else { [0, 2, 10][chance.index_below(3)] },
-            removals: [0, 0, 40][chance.index_below(3)],
-            refusals: if is_hostile { 40 } else { 5 },
+            joins_in_pairs: matches!(seed % 5, 0 | 3),
+            inline_steps_max: inline_steps_max(seed),
+            has_liars: matches!(seed % 16, 3 | 4 | 6 | 10 | 15),
+            slowdown: if outage { 20 } else { 1 },
+            target_count: if rng.below(2) == 0 { 2 } else { TARGETS },
+            admin_rate: if is_hostile { 25 } else { [0, 2, 10][rng.index_below(3)] },
+            removal_rate: [0, 0, 40][rng.index_below(3)],
+            refusal_rate: if is_hostile { 40 } else { 5 },
             // These use their own generator, so that the other values stay the same.
-            echoes: SplitMix64::new(!seed).below(4) == 0,
-            repeats: SplitMix64::new(!seed).below(16) / 4 == 1,
-            is_wired: false,
+            duplicates_confirms: SplitMix64::new(!seed).below(4) == 0,
+            retries: SplitMix64::new(!seed).below(16) / 4 == 1,
+            has_managed_links: false,
             first_level: first_level(seed),
-            cast,
-            applications_edit: cast != ApplicationMix::Nobody && seed / 20 % 2 == 1,
+            app_mix: cast,
+            applications_edit: cast != ApplicationMix::Absent && seed / 20 % 2 == 1,
             has_views: has_views(seed),
-            has_roles: has_roles(seed) && size > 1,
+            has_witness: has_witness(seed) && size > 1,
         };
-        let may_be_wired = size > 1 && !outage && !profile.is_growing;
-        let (profile, faults) = wire(seed, may_be_wired, profile, faults);
+        let may_be_wired = size > 1 && !outage && !profile.changes_members;
+        let (profile, faults) = with_managed_links(seed, may_be_wired, profile, faults);
         let (profile, participants) = with_applications(seed, profile, participants);
-        let operations = profile.operations.max(if profile.has_roles { 10 } else { 0 });
+        let operations = profile.admin_rate.max(if profile.has_witness { 10 } else { 0 });
         Self {
             time: 0,
             sequence: 0,
@@ -270,36 +270,36 @@ impl World {
             nodes,
             founders: size,
             sharing: super::final_phase::sharing::SimSharing::default(),
-            applicants: BTreeMap::new(),
+            joining_nodes: BTreeMap::new(),
             device: Default::default(),
             tokens_used: 0,
-            network: Network::new(weather),
+            network: Network::new(quality),
             clients: (0..SimClient::count(size)).map(|_| SimClient::new()).collect(),
-            ambush: Vec::new(),
+            held_strays: Vec::new(),
             proposals: Vec::new(),
             replies: BTreeMap::new(),
-            proofs: BTreeMap::new(),
+            index_reads: BTreeMap::new(),
             next_reply: 0,
-            values: 0,
-            tokens: Vec::new(),
-            sent: Vec::new(),
-            profile: RunProfile { operations, ..profile },
+            value_count: 0,
+            persist_ids: Vec::new(),
+            sent_edits: Vec::new(),
+            profile: RunProfile { admin_rate: operations, ..profile },
             participants,
             oracle: Oracle::new(model.clone(), rules, state, founders),
             phase: WorldPhase::Faults,
             seed,
             link_value: None,
-            attendants: Vec::new(),
+            vip_helpers: Vec::new(),
             last_holder: None,
             pair: SimPair::default(),
             linearizable_reads: LinearizableReads::Some,
-            chance,
+            rng,
         }
     }
 
     /// Adds a line to the trace.
-    pub(super) fn say(&mut self, what: fmt::Arguments<'_>) {
-        self.trace.say(self.time, what);
+    pub(super) fn trace(&mut self, what: fmt::Arguments<'_>) {
+        self.trace.add_line(self.time, what);
     }
 
     /// Returns the digest of the trace so far.
@@ -320,60 +320,60 @@ impl World {
 
     /// Schedules an event for the current process of a node after `wait` microseconds. If the
     /// process has ended by then, the event is ignored.
-    pub(super) fn for_life(
+    pub(super) fn for_process(
         &mut self,
         n: usize,
         wait: u64,
         event: impl FnOnce(usize, u64) -> WorldEvent,
     ) {
-        if let Some(life) = &self.nodes[n].life {
-            let number = life.number;
+        if let Some(process) = &self.nodes[n].process {
+            let number = process.number;
             self.after(wait, event(n, number));
         }
     }
 
     /// Returns a new, unique value.
     pub(super) fn next_value(&mut self, by: usize) -> String {
-        self.values += 1;
-        format!("{by}.{}", self.values)
+        self.value_count += 1;
+        format!("{by}.{}", self.value_count)
     }
 
     /// Gives an input to the thread of a node, if it is running.
-    pub(super) fn give(&mut self, n: usize, input: NodeInput) {
-        let takes = self.chance.below(100);
-        let Some(life) = &mut self.nodes[n].life else { return };
-        life.inbox.push(input);
-        if !std::mem::replace(&mut life.is_scheduled, true) {
-            self.for_life(n, takes, |node, life| WorldEvent::Wake { node, life });
+    pub(super) fn feed_input(&mut self, n: usize, input: NodeInput) {
+        let takes = self.rng.below(100);
+        let Some(process) = &mut self.nodes[n].process else { return };
+        process.inbox.push(input);
+        if !std::mem::replace(&mut process.is_scheduled, true) {
+            self.for_process(n, takes, |node, process| WorldEvent::Wake { node, process });
         }
     }
 
     /// Completes an evaluation outside the agent's thread. If the evaluation was stopped, it has no
     /// outcome.
-    fn evaluated(&mut self, n: usize, started: &StartedEvaluation) {
-        let Some(life) = &mut self.nodes[n].life else { return };
-        let goes_on = life.evaluations.remove(&started.id);
-        let steps = Steps::only(if goes_on { u64::MAX } else { 0 });
-        self.give(n, NodeInput::Evaluated(started.id, started.evaluation.run(&steps)));
+    fn end_evaluation(&mut self, n: usize, started: &StartedEvaluation) {
+        let Some(process) = &mut self.nodes[n].process else { return };
+        let is_wanted = process.evaluations.remove(&started.id);
+        let steps = Steps::only(if is_wanted { u64::MAX } else { 0 });
+        self.feed_input(n, NodeInput::Evaluated(started.id, started.evaluation.run(&steps)));
     }
 
-    pub(super) fn lives(&self, n: usize, number: u64) -> bool {
-        self.nodes[n].life.as_ref().is_some_and(|life| life.number == number)
+    pub(super) fn is_running(&self, n: usize, number: u64) -> bool {
+        self.nodes[n].process.as_ref().is_some_and(|process| process.number == number)
     }
 
     /// Returns the node and the process that must be running for an event.
-    fn runs_on(event: &WorldEvent) -> Option<(usize, u64)> {
+    fn process_of(event: &WorldEvent) -> Option<(usize, u64)> {
         match event {
-            WorldEvent::Wake { node, life }
-            | WorldEvent::Flushed { node, life }
-            | WorldEvent::Synced { node, life, .. }
-            | WorldEvent::LongWritten { node, life }
-            | WorldEvent::SnapshotTaken { node, life }
-            | WorldEvent::Committed { node, life, .. }
-            | WorldEvent::Hook { node, life, .. }
-            | WorldEvent::Application { node, life, .. }
-            | WorldEvent::Evaluated { node, life, .. }
-            | WorldEvent::GoOn { node, life } => Some((*node, *life)),
+            WorldEvent::Wake { node, process }
+            | WorldEvent::Flushed { node, process }
+            | WorldEvent::Synced { node, process, .. }
+            | WorldEvent::LongWritten { node, process }
+            | WorldEvent::SnapshotTaken { node, process }
+            | WorldEvent::Committed { node, process, .. }
+            | WorldEvent::Hook { node, process, .. }
+            | WorldEvent::Application { node, process, .. }
+            | WorldEvent::Evaluated { node, process, .. }
+            | WorldEvent::ContinueEffects { node, process } => Some((*node, *process)),
             _ => None,
         }
     }
@@ -386,22 +386,22 @@ impl World {
             }
             let ((time, _), event) = next.remove_entry();
             self.time = time;
-            self.happen(event)?;
+            self.handle_if_running(event)?;
         }
         // An event may itself have run beyond the end.
         self.time = self.time.max(end);
         Ok(())
     }
 
-    fn happen(&mut self, event: WorldEvent) -> Result<(), Violation> {
+    fn handle_if_running(&mut self, event: WorldEvent) -> Result<(), Violation> {
         let reader = match &event {
             WorldEvent::Read { client, .. } | WorldEvent::Show { client, .. } => {
                 Some(self.clients[*client].endpoint())
             }
             _ => None,
         };
-        if let Some((n, number)) = Self::runs_on(&event).or(reader) {
-            if !self.lives(n, number) {
+        if let Some((n, number)) = Self::process_of(&event).or(reader) {
+            if !self.is_running(n, number) {
                 return Ok(());
             }
             let wake = self.nodes[n].paused_until;
@@ -416,36 +416,36 @@ impl World {
     fn handle_event(&mut self, event: WorldEvent) -> Result<(), Violation> {
         match event {
             WorldEvent::Wake { node, .. } => self.process_inputs(node),
-            WorldEvent::Flushed { node, .. } => self.flushed(node),
-            WorldEvent::Synced { node, last, .. } => self.synced(node, last),
-            WorldEvent::LongWritten { node, .. } => self.long_written(node),
-            WorldEvent::SnapshotTaken { node, .. } => self.snapshot_taken(node),
+            WorldEvent::Flushed { node, .. } => self.end_flush(node),
+            WorldEvent::Synced { node, last, .. } => self.end_background_flush(node, last),
+            WorldEvent::LongWritten { node, .. } => self.end_long_write(node),
+            WorldEvent::SnapshotTaken { node, .. } => self.end_snapshot(node),
             WorldEvent::Committed { node, committed, .. } => {
                 // If the disk fails, the next write to the log handles it.
                 write_commit_index(&self.nodes[node].disk, committed).unwrap_or_default();
                 Ok(())
             }
             WorldEvent::Hook { node, call, answer, .. } => {
-                self.give(node, NodeInput::Hook(call, answer));
+                self.feed_input(node, NodeInput::Hook(call, answer));
                 Ok(())
             }
             WorldEvent::Evaluated { node, started, .. } => {
-                self.evaluated(node, &started);
+                self.end_evaluation(node, &started);
                 Ok(())
             }
             WorldEvent::Application { node, event, .. } => {
                 self.application_acts(node, event);
                 Ok(())
             }
-            WorldEvent::Doom { node, life } => self.doom_is_due(node, life),
+            WorldEvent::CrashDeadline { node, process } => self.force_crash(node, process),
             WorldEvent::Start(node) => self.start(node),
             WorldEvent::DryRun(run) => self.end_dry_run(run),
-            WorldEvent::Resume { node, life } => self.resume(node, life),
-            WorldEvent::FastDisk(node) => {
+            WorldEvent::EndProcess { node, process } => self.end_process(node, process),
+            WorldEvent::SlowDiskEnds(node) => {
                 self.nodes[node].flush_us = 2 * MS;
                 Ok(())
             }
-            WorldEvent::LargeDisk(node) => {
+            WorldEvent::FullDiskEnds(node) => {
                 self.nodes[node].disk.limit(None);
                 Ok(())
             }
@@ -454,31 +454,31 @@ impl World {
                 self.deliver_stray(stray);
                 Ok(())
             }
-            WorldEvent::GoOn { node, .. } => self.wakes(node),
+            WorldEvent::ContinueEffects { node, .. } => self.resume_thread(node),
             WorldEvent::Connect(a, b) => {
                 self.connect(a, b);
                 Ok(())
             }
             WorldEvent::Broken(a, b, epoch) => {
-                self.broken(a, b, epoch);
+                self.on_broken(a, b, epoch);
                 Ok(())
             }
             WorldEvent::Silent(from, to, epoch) => {
-                self.silent(from, to, epoch);
+                self.on_silence(from, to, epoch);
                 Ok(())
             }
-            WorldEvent::Free(from, to) => {
-                self.free(from, to);
+            WorldEvent::Unblock(from, to) => {
+                self.unblock(from, to);
                 self.connect_soon(from, to);
                 Ok(())
             }
             WorldEvent::Client(client) => self.act(client),
-            WorldEvent::Read { client, required } => self.reading(client, required),
+            WorldEvent::Read { client, required } => self.continue_read(client, required),
             WorldEvent::Show { client, shown, required } => self.show_read(client, shown, required),
-            WorldEvent::Fault => self.fault(),
-            WorldEvent::Attend(node) => self.attend(node),
+            WorldEvent::Fault => self.on_fault_due(),
+            WorldEvent::VipHelperTick(node) => self.step_vip_helper(node),
             WorldEvent::Pair(event) => self.pair_event(event),
-            WorldEvent::Outage => self.outage(),
+            WorldEvent::Outage => self.begin_outage(),
             WorldEvent::Join => {
                 self.request_join();
                 Ok(())
@@ -488,35 +488,35 @@ impl World {
 }
 
 /// Returns the nodes with which a run begins.
-fn founding_nodes(size: usize, chance: &mut SplitMix64) -> Vec<Node> {
-    let node = |(n, id)| new_node(Incarnation(id), format!("node-{n}"), chance);
+fn founding_nodes(size: usize, rng: &mut SplitMix64) -> Vec<Node> {
+    let node = |(n, id)| new_node(Incarnation(id), format!("node-{n}"), rng);
     (0..size).zip(1..).map(node).collect()
 }
 
-pub(super) fn new_node(incarnation: Incarnation, name: String, chance: &mut SplitMix64) -> Node {
+pub(super) fn new_node(incarnation: Incarnation, name: String, rng: &mut SplitMix64) -> Node {
     let clock = Clock {
-        offset_us: chance.below(1_000_000_000_000),
-        rate: 996_000 + chance.below(8_001),
-        wall_ms: chance.below(4_000_000_000_000),
+        offset_us: rng.below(1_000_000_000_000),
+        rate: 996_000 + rng.below(8_001),
+        wall_ms: rng.below(4_000_000_000_000),
     };
     Node {
         incarnation,
         name,
         is_gone: false,
         provisional: Vec::new(),
-        guard: Default::default(),
+        validator: Default::default(),
         next_start: None,
         models: Default::default(),
         card: SimCard::default(),
         disk: SimulatedDisk::new(),
         clock,
         journal: super::environment::journal::Journal::default(),
-        life: None,
-        lives: 0,
+        process: None,
+        start_count: 0,
         applied: LogIndex(0),
         snapshots: BTreeMap::new(),
         applied_at: VecDeque::new(),
-        known: LogIndex(0),
+        commit_floor: LogIndex(0),
         paused_until: 0,
         flush_us: 2 * MS,
     }

@@ -10,11 +10,11 @@ use quorate_model::datastore::running::Running;
 /// Follows the confirmed commit that is pending, if there is one.
 #[derive(Default)]
 pub(in crate::sim) struct ConfirmedCommits {
-    pending: Option<Watched>,
+    pending: Option<PendingCommit>,
 }
 
 /// The pending confirmed commit.
-struct Watched {
+struct PendingCommit {
     generation: LogIndex,
     /// The time at which the first node applied it.
     since: u64,
@@ -48,18 +48,23 @@ impl ConfirmedCommits {
             Body::Decision(decision) => match (&decision.confirmed, pending) {
                 (None, None) => None,
                 (None, Some(_)) => return bad("writes while a confirmed commit is pending"),
-                (Some(ConfirmedStep::Start { timeout_s, persist_id }), None) => Some(Watched {
-                    generation: index,
-                    since: time,
-                    timeout_s: *timeout_s,
-                    owner: decision.request.session().expect("a confirmed commit has a session"),
-                    persistent: persist_id.is_some(),
-                    before: before.running.clone(),
-                }),
+                (Some(ConfirmedStep::Start { timeout_s, persist_id }), None) => {
+                    Some(PendingCommit {
+                        generation: index,
+                        since: time,
+                        timeout_s: *timeout_s,
+                        owner: decision
+                            .request
+                            .session()
+                            .expect("a confirmed commit has a session"),
+                        persistent: persist_id.is_some(),
+                        before: before.running.clone(),
+                    })
+                }
                 (
                     Some(ConfirmedStep::Extend { generation: named, timeout_s, persist_id }),
                     Some(old),
-                ) if Some(*named) == generation => Some(Watched {
+                ) if Some(*named) == generation => Some(PendingCommit {
                     generation: index,
                     since: time,
                     timeout_s: *timeout_s,
@@ -79,14 +84,14 @@ impl ConfirmedCommits {
                     ),
                     Some(old),
                 ) if Some(*named) == generation => {
-                    rolled_back(time, index, step, &old, after)?;
+                    check_rollback(time, index, step, &old, after)?;
                     None
                 }
                 (Some(_), _) => return bad("does not match the pending confirmed commit"),
             },
             _ => match pending {
-                Some(old) if !old.persistent && ends(body, old.owner) => {
-                    old.is_restored(index, after)?;
+                Some(old) if !old.persistent && ends_session(body, old.owner) => {
+                    old.check_restored(index, after)?;
                     None
                 }
                 other => other,
@@ -105,23 +110,23 @@ impl ConfirmedCommits {
     }
 }
 
-impl Watched {
+impl PendingCommit {
     /// Checks that the entry at `index`, which ends this commit, has restored the previous data.
-    fn is_restored(&self, index: LogIndex, after: &State) -> Result<(), Violation> {
+    fn check_restored(&self, index: LogIndex, after: &State) -> Result<(), Violation> {
         ensure("S11", after.running == self.before, || {
             format!("{index} did not restore the former data")
         })
     }
 }
 
-fn rolled_back(
+fn check_rollback(
     time: u64,
     index: LogIndex,
     step: &ConfirmedStep,
-    old: &Watched,
+    old: &PendingCommit,
     after: &State,
 ) -> Result<(), Violation> {
-    old.is_restored(index, after)?;
+    old.check_restored(index, after)?;
     let timed_out = matches!(step, ConfirmedStep::Rollback { cause: RollbackCause::Timeout, .. });
     // The clocks drift by less than one percent.
     let due = old.since + u64::from(old.timeout_s) * 990_000;
@@ -129,7 +134,7 @@ fn rolled_back(
 }
 
 /// Returns whether an entry ends this session.
-fn ends(body: &Body, owner: SessionKey) -> bool {
+fn ends_session(body: &Body, owner: SessionKey) -> bool {
     match body {
         Body::SessionEnd { session, .. } => owner == *session,
         Body::NodeDown { incarnation, boot, .. } => owner.is_of(*incarnation, *boot),

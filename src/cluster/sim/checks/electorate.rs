@@ -15,11 +15,11 @@ pub(in crate::sim) struct Electorate {
 impl Electorate {
     /// Returns whether the members for which `holds` is true form a majority, also of the previous
     /// voters.
-    pub(in crate::sim) fn decides(&self, holds: impl Fn(Incarnation) -> bool) -> bool {
+    pub(in crate::sim) fn is_quorum(&self, holds: impl Fn(Incarnation) -> bool) -> bool {
         let sets = [&self.voters, &self.before].into_iter().filter(|set| !set.is_empty());
-        let most = |set: &BTreeSet<Incarnation>| {
+        let is_majority = |set: &BTreeSet<Incarnation>| {
             2 * set.iter().filter(|member| holds(**member)).count() > set.len()
         };
-        sets.into_iter().all(most)
+        sets.into_iter().all(is_majority)
     }
 }

@@ -11,9 +11,9 @@ use crate::replication::confirmed_commit::ConfirmedStep;
 use crate::replication::entry::{Body, Decision, Entry, MemberChange, RequestHeader};
 use crate::replication::state::{LockTarget, State};
 use crate::rules::Rules;
-use crate::sim::model::{Model, Spot};
+use crate::sim::model::{EditTarget, Model};
 use crate::sim::workload::applications::Verdicts;
-use crate::sim::workload::node_local_data::Intent;
+use crate::sim::workload::node_local_data::ViewRequest;
 use quorate_model::api::hook::ParticipantId;
 use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::{
@@ -29,12 +29,12 @@ struct HistoryEntry {
     electorate: Rc<Electorate>,
     /// The term of the node that applied it first. The entry was committed in this term or an
     /// earlier one.
-    known_in: Term,
+    first_applied_in: Term,
 }
 
 /// A kind of request that changes something without writing a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::sim) enum Effective {
+pub(in crate::sim) enum EffectKind {
     Lock,
     Unlock,
     /// A confirmation with a persist-id. Without one, the request may also be an ordinary commit.
@@ -53,19 +53,19 @@ struct LockSpan {
 pub(in crate::sim) struct History {
     pub(in crate::sim) model: Model,
     /// The requests about node-local data, by their message-id.
-    pub(in crate::sim) intents: BTreeMap<String, Intent>,
+    pub(in crate::sim) intents: BTreeMap<String, ViewRequest>,
     /// The rules of the agents. If one is disabled, the checks here must detect the consequences.
     rules: Rules,
     initial: State,
     entries: Vec<HistoryEntry>,
     values: BTreeMap<String, Vec<LogPosition>>,
     /// The values of confirmed commits. After a rollback, only their sessions may commit them again (Q4).
-    tried: BTreeMap<String, SessionKey>,
-    outcomes: BTreeSet<TxId>,
-    over: BTreeSet<SessionKey>,
+    unconfirmed_values: BTreeMap<String, SessionKey>,
+    applied_txids: BTreeSet<TxId>,
+    ended_sessions: BTreeSet<SessionKey>,
     confirmed: ConfirmedCommits,
     locks: Vec<LockSpan>,
-    effective: BTreeMap<(SessionKey, Effective), u64>,
+    effect_counts: BTreeMap<(SessionKey, EffectKind), u64>,
     founders: Rc<Electorate>,
     /// The digests of the data that participants have rejected, with the term and the member. Each
     /// has the participants and stages whose last answer was a rejection.
@@ -77,7 +77,7 @@ pub(in crate::sim) struct History {
     /// result of such a validation without a new request.
     pub(in crate::sim) view_validation_requests: BTreeSet<(TxId, Incarnation)>,
     /// The members to which a leader was connected when it created an entry.
-    pub(in crate::sim) reach: BTreeMap<LogPosition, BTreeSet<Incarnation>>,
+    pub(in crate::sim) reachable_members: BTreeMap<LogPosition, BTreeSet<Incarnation>>,
     pub(in crate::sim) verdicts: Verdicts,
     /// Every incarnation that was ever a member.
     incarnations: BTreeSet<Incarnation>,
@@ -103,19 +103,19 @@ impl History {
             vetoes: BTreeMap::new(),
             validation_requests: BTreeSet::new(),
             view_validation_requests: BTreeSet::new(),
-            reach: BTreeMap::new(),
+            reachable_members: BTreeMap::new(),
             verdicts: Verdicts::default(),
             intents: BTreeMap::new(),
             model,
             initial,
             entries: Vec::new(),
             values: BTreeMap::new(),
-            tried: BTreeMap::new(),
-            outcomes: BTreeSet::new(),
-            over: BTreeSet::new(),
+            unconfirmed_values: BTreeMap::new(),
+            applied_txids: BTreeSet::new(),
+            ended_sessions: BTreeSet::new(),
             confirmed: ConfirmedCommits::default(),
             locks: Vec::new(),
-            effective: BTreeMap::new(),
+            effect_counts: BTreeMap::new(),
             lost: 0,
             joined: 0,
             removed: 0,
@@ -133,13 +133,13 @@ impl History {
         u64::try_from(self.entries.len()).unwrap_or(u64::MAX)
     }
 
-    fn done(&self, index: LogIndex) -> Option<&HistoryEntry> {
+    fn entry_at(&self, index: LogIndex) -> Option<&HistoryEntry> {
         self.entries.get(usize::try_from(index.0.checked_sub(1)?).ok()?)
     }
 
     /// Returns whether the entry at this position is committed.
     pub(in crate::sim) fn is_committed(&self, position: LogPosition) -> bool {
-        self.done(position.index).is_some_and(|done| done.entry.term == position.term)
+        self.entry_at(position.index).is_some_and(|committed| committed.entry.term == position.term)
     }
 
     /// Returns the state after the entry with this index.
@@ -147,11 +147,11 @@ impl History {
         if index == LogIndex(0) {
             return Some(&self.initial);
         }
-        self.done(index).map(|done| &done.state)
+        self.entry_at(index).map(|committed| &committed.state)
     }
 
     pub(in crate::sim) fn last_state(&self) -> &State {
-        self.entries.last().map_or(&self.initial, |done| &done.state)
+        self.entries.last().map_or(&self.initial, |committed| &committed.state)
     }
 
     /// Returns whether this incarnation is or was a member.
@@ -161,7 +161,7 @@ impl History {
 
     /// Returns the voters after the entry with this index.
     pub(in crate::sim) fn electorate(&self, index: LogIndex) -> &Electorate {
-        self.done(index).map_or(&self.founders, |done| &done.electorate)
+        self.entry_at(index).map_or(&self.founders, |committed| &committed.electorate)
     }
 
     /// Returns the voters before the last membership change up to this index. A leader uses a new
@@ -170,7 +170,7 @@ impl History {
     pub(in crate::sim) fn electorate_before(&self, index: LogIndex) -> &Electorate {
         let current = self.electorate(index);
         let count = usize::try_from(index.0).unwrap_or(usize::MAX);
-        let earlier = self.entries.iter().take(count).rev().map(|done| &*done.electorate);
+        let earlier = self.entries.iter().take(count).rev().map(|committed| &*committed.electorate);
         earlier
             .chain([&*self.founders])
             .find(|electorate| *electorate != current)
@@ -179,14 +179,14 @@ impl History {
 
     /// Returns the current voters.
     pub(in crate::sim) fn last_electorate(&self) -> &Electorate {
-        self.entries.last().map_or(&self.founders, |done| &done.electorate)
+        self.entries.last().map_or(&self.founders, |committed| &committed.electorate)
     }
 
     /// Returns the last entry that is known to be committed in an earlier term than `term`. A
     /// leader of `term` must have it. It need not have entries of earlier terms that only a later
     /// leader has committed.
     pub(in crate::sim) fn last_before(&self, term: Term) -> Option<LogPosition> {
-        let last = self.entries.iter().rev().find(|done| done.known_in < term)?;
+        let last = self.entries.iter().rev().find(|committed| committed.first_applied_in < term)?;
         Some(LogPosition { index: last.entry.index, term: last.entry.term })
     }
 
@@ -202,7 +202,7 @@ impl History {
     /// Returns the policies after this entry and after each later one.
     pub(in crate::sim) fn policies_since(&self, index: LogIndex) -> impl Iterator<Item = Policy> {
         let before = usize::try_from(index.0.saturating_sub(1)).unwrap_or(usize::MAX);
-        self.entries.iter().skip(before).map(|done| done.state.policy)
+        self.entries.iter().skip(before).map(|committed| committed.state.policy)
     }
 
     /// Returns the position at which a value was first committed.
@@ -211,26 +211,26 @@ impl History {
     }
 
     /// Returns how often a value was committed.
-    pub(in crate::sim) fn times(&self, value: &str) -> usize {
+    pub(in crate::sim) fn commit_count(&self, value: &str) -> usize {
         self.values.get(value).map_or(0, Vec::len)
     }
 
     /// Returns how many requests of this kind took effect in a session.
-    pub(in crate::sim) fn effective(&self, session: SessionKey, what: Effective) -> u64 {
-        self.effective.get(&(session, what)).copied().unwrap_or(0)
+    pub(in crate::sim) fn effect_count(&self, session: SessionKey, what: EffectKind) -> u64 {
+        self.effect_counts.get(&(session, what)).copied().unwrap_or(0)
     }
 
     /// Checks an entry that a node applies. The first node determines the entry, and all others
     /// must apply the same (S17).
-    pub(in crate::sim) fn applied(
+    pub(in crate::sim) fn record_applied(
         &mut self,
         time: u64,
         n: usize,
         term: Term,
         entry: &LogEntry,
     ) -> Result<(), Violation> {
-        if let Some(done) = self.done(entry.index) {
-            return ensure("S17", done.entry == *entry, || {
+        if let Some(committed) = self.entry_at(entry.index) {
+            return ensure("S17", committed.entry == *entry, || {
                 format!("{n} applies a different entry at {}", entry.index)
             });
         }
@@ -238,19 +238,25 @@ impl History {
             format!("there is a gap before entry {}", entry.index)
         })?;
         let before = self.last_state().clone();
-        let mut electorate =
-            Rc::clone(self.entries.last().map_or(&self.founders, |done| &done.electorate));
+        let mut electorate = Rc::clone(
+            self.entries.last().map_or(&self.founders, |committed| &committed.electorate),
+        );
         let state = match entry.kind {
             EntryKind::Normal if entry.data.is_empty() => before,
-            EntryKind::Normal => self.commit(time, entry, &entry.data, &before)?,
+            EntryKind::Normal => self.apply_entry(time, entry, &entry.data, &before)?,
             EntryKind::Membership => {
                 let change = MembershipChange::decode(&entry.data)
                     .map_err(|what| Violation::new("S18", format!("{}: {what}", entry.index)))?;
                 self.check_membership_change(&change, Rc::make_mut(&mut electorate))?;
-                self.commit(time, entry, change.context(), &before)?
+                self.apply_entry(time, entry, change.context(), &before)?
             }
         };
-        self.entries.push(HistoryEntry { entry: entry.clone(), state, electorate, known_in: term });
+        self.entries.push(HistoryEntry {
+            entry: entry.clone(),
+            state,
+            electorate,
+            first_applied_in: term,
+        });
         Ok(())
     }
 
@@ -321,7 +327,7 @@ impl History {
         Ok(())
     }
 
-    fn commit(
+    fn apply_entry(
         &mut self,
         time: u64,
         raw: &LogEntry,
@@ -331,13 +337,13 @@ impl History {
         let entry = Entry::decode(data)
             .map_err(|error| Violation::new("S14", format!("entry {}: {error}", raw.index)))?;
         let position = Position { index: raw.index, term: raw.term };
-        let knowledge = ApplyContext {
+        let ctx = ApplyContext {
             schema: &self.model.schema,
             result: None,
             majority_digest: None,
             rules: self.rules,
         };
-        let (after, applied) = apply(before, position, &entry, knowledge);
+        let (after, applied) = apply(before, position, &entry, ctx);
         match applied {
             Applied::Done(_) => {}
             Applied::Void | Applied::Duplicate => return Ok(after),
@@ -349,42 +355,42 @@ impl History {
             format!("entry {} takes effect in another term", raw.index)
         })?;
         if let Some(request) = entry.body.request() {
-            self.took_effect(raw.index, request, &entry.body)?;
+            self.check_request(raw.index, request, &entry.body)?;
         }
-        self.locks_after(raw.index, &entry.body, &after)?;
+        self.check_locks(raw.index, &entry.body, &after)?;
         self.confirmed.entry_applied(
             time,
             raw.index,
             &entry.body,
             Transition { before, after: &after },
         )?;
-        self.sessions_after(&entry.body, &after);
+        self.record_sessions(&entry.body, &after);
         self.check_views(raw.index, &entry.body, Transition { before, after: &after })?;
         if let Body::Decision(decision) = &entry.body {
-            self.decided(position, decision, before, &after)?;
+            self.check_revision(position, decision, before, &after)?;
         }
         Ok(after)
     }
 
     /// Checks that a transaction takes effect only once (S13), and that changes and locks never
     /// take effect after the end of their session.
-    fn took_effect(
+    fn check_request(
         &mut self,
         index: LogIndex,
         request: &RequestHeader,
         body: &Body,
     ) -> Result<(), Violation> {
-        let first = self.outcomes.insert(request.txid);
+        let first = self.applied_txids.insert(request.txid);
         ensure("S13", first, || format!("{} takes effect again at {index}", request.txid))?;
         let closed = matches!(body, Body::Decision(_) | Body::Lock { .. } | Body::Unlock { .. });
-        let over = request.session().is_some_and(|session| self.over.contains(&session));
+        let over = request.session().is_some_and(|session| self.ended_sessions.contains(&session));
         ensure("S12", !(closed && over), || {
             format!("{index} takes effect after the end of its session: {request:?}")
         })
     }
 
     /// Checks that the revisions have no gap (S7), and remembers the written values.
-    fn decided(
+    fn check_revision(
         &mut self,
         position: Position,
         decision: &Decision,
@@ -395,7 +401,7 @@ impl History {
         ensure("S7", chained, || {
             format!("a decision on revision {} leads to revision {}", decision.base, after.revision)
         })?;
-        if restores(decision) {
+        if is_rollback_step(decision) {
             return Ok(());
         }
         let is_rollback = decision.comment.as_ref().is_some_and(|it| it.starts_with("rollback to"));
@@ -420,14 +426,14 @@ impl History {
             return Ok(());
         }
         let old = self.model.values(&before.running.shared);
-        for (spot, value) in self.model.values(&after.running.shared) {
-            if old.get(&spot) == Some(&value) {
+        for (target, value) in self.model.values(&after.running.shared) {
+            if old.get(&target) == Some(&value) {
                 continue;
             }
 
-            let author = self.tried.remove(&value);
+            let author = self.unconfirmed_values.remove(&value);
             if let Some(pending) = &after.confirmed {
-                self.tried.insert(value.clone(), pending.owner);
+                self.unconfirmed_values.insert(value.clone(), pending.owner);
             }
             if author.is_none() || author != decision.request.session() {
                 let Position { index, term } = position;
@@ -438,7 +444,7 @@ impl History {
     }
 
     /// Checks that nobody changes running while another session has locked it (S10).
-    fn locks_after(
+    fn check_locks(
         &mut self,
         index: LogIndex,
         body: &Body,
@@ -461,7 +467,7 @@ impl History {
         };
         if let (Some(span), Body::Decision(decision)) = (&held, body) {
             let own = decision.request.session().is_none_or(|session| session == span.session);
-            ensure("S10", own || restores(decision), || {
+            ensure("S10", own || is_rollback_step(decision), || {
                 format!("{index} writes past the lock of {:?}", span.session)
             })?;
         }
@@ -486,24 +492,26 @@ impl History {
         })
     }
 
-    fn sessions_after(&mut self, body: &Body, after: &State) {
+    fn record_sessions(&mut self, body: &Body, after: &State) {
         let mut count = |request: &RequestHeader, what| {
             if let Some(session) = request.session() {
-                *self.effective.entry((session, what)).or_default() += 1;
+                *self.effect_counts.entry((session, what)).or_default() += 1;
             }
         };
         match body {
-            Body::Lock { request, target: LockTarget::Running } => count(request, Effective::Lock),
+            Body::Lock { request, target: LockTarget::Running } => count(request, EffectKind::Lock),
             Body::Unlock { request, target: LockTarget::Running } => {
-                count(request, Effective::Unlock)
+                count(request, EffectKind::Unlock)
             }
             Body::Decision(decision) => match decision.confirmed {
-                Some(ConfirmedStep::Confirm { .. }) => count(&decision.request, Effective::Confirm),
-                Some(ConfirmedStep::Cancel { .. }) => count(&decision.request, Effective::Cancel),
+                Some(ConfirmedStep::Confirm { .. }) => {
+                    count(&decision.request, EffectKind::Confirm)
+                }
+                Some(ConfirmedStep::Cancel { .. }) => count(&decision.request, EffectKind::Cancel),
                 _ => {}
             },
             Body::SessionEnd { session, .. } => {
-                self.over.insert(*session);
+                self.ended_sessions.insert(*session);
             }
             Body::NodeDown { incarnation, boot, .. } => {
                 self.lost += 1;
@@ -512,7 +520,7 @@ impl History {
                     .into_iter()
                     .flat_map(|member| &member.ended_sessions);
                 let key = |id: &SessionId| (*incarnation, *boot, *id);
-                self.over.extend(
+                self.ended_sessions.extend(
                     ended.map(|(id, _)| key(id)).map(|(incarnation, boot, id)| SessionKey {
                         incarnation,
                         boot,
@@ -531,7 +539,7 @@ impl History {
 
     /// Checks a write at `index` that a session made under the lock with this fence: the session
     /// must have held the lock until then (S10, PROTOCOL F24).
-    pub(in crate::sim) fn was_protected(
+    pub(in crate::sim) fn check_lock_held(
         &self,
         fence: LogIndex,
         index: LogIndex,
@@ -545,27 +553,31 @@ impl History {
 
     /// Checks an acknowledged removal: at some time since `floor`, the value must have been absent
     /// (S7).
-    pub(in crate::sim) fn was_absent(&self, spot: Spot, floor: Revision) -> Result<(), Violation> {
+    pub(in crate::sim) fn check_absent(
+        &self,
+        target: EditTarget,
+        floor: Revision,
+    ) -> Result<(), Violation> {
         let mut since = self.states().take_while(|state| state.revision >= floor);
         let absent =
-            since.any(|state| !self.model.values(&state.running.shared).contains_key(&spot));
+            since.any(|state| !self.model.values(&state.running.shared).contains_key(&target));
         ensure("S7", absent, || {
-            format!("{spot:?} was removed, but it was always present since revision {floor}")
+            format!("{target:?} was removed, but it was always present since revision {floor}")
         })
     }
 
     /// Returns all states, newest first.
     pub(in crate::sim) fn states(&self) -> impl Iterator<Item = &State> {
-        self.entries.iter().rev().map(|done| &done.state).chain([&self.initial])
+        self.entries.iter().rev().map(|committed| &committed.state).chain([&self.initial])
     }
 
     /// Returns whether a confirmed commit is pending.
-    pub(in crate::sim) fn is_pending(&self) -> bool {
+    pub(in crate::sim) fn has_pending_commit(&self) -> bool {
         self.confirmed.is_pending()
     }
 }
 
-pub(in crate::sim) fn restores(decision: &Decision) -> bool {
+pub(in crate::sim) fn is_rollback_step(decision: &Decision) -> bool {
     matches!(
         decision.confirmed,
         Some(ConfirmedStep::Cancel { .. } | ConfirmedStep::Rollback { .. })

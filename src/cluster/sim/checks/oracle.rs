@@ -3,7 +3,7 @@
 
 use super::electorate::Electorate;
 use super::feed::EventLogs;
-use super::history::{Effective, History};
+use super::history::{EffectKind, History};
 use crate::agent::inspect::Inspection;
 use crate::limits::ACK_TIMEOUT_MS;
 use crate::raft::{LogEntry, LogPosition};
@@ -71,8 +71,8 @@ pub(in crate::sim) struct Oracle {
     pub(in crate::sim) acknowledged: Revision,
     /// The highest acknowledged revision that all readers must see. The policy `majority` does not
     /// promise this.
-    pub(in crate::sim) shown: Revision,
-    replies: BTreeMap<(SessionKey, Effective), Told>,
+    pub(in crate::sim) visible_revision: Revision,
+    replies: BTreeMap<(SessionKey, EffectKind), Told>,
     pub(in crate::sim) counts: Counts,
 }
 
@@ -256,14 +256,18 @@ impl Oracle {
             revisions: BTreeMap::new(),
             fates: BTreeMap::new(),
             acknowledged: Revision(0),
-            shown: Revision(0),
+            visible_revision: Revision(0),
             replies: BTreeMap::new(),
             counts: Counts::default(),
         }
     }
 
     /// Checks an entry that a node writes: an index and a term identify exactly one entry (S17).
-    pub(in crate::sim) fn wrote(&mut self, n: usize, entry: &LogEntry) -> Result<(), Violation> {
+    pub(in crate::sim) fn check_written(
+        &mut self,
+        n: usize,
+        entry: &LogEntry,
+    ) -> Result<(), Violation> {
         let position = LogPosition { index: entry.index, term: entry.term };
         let bytes = crc32fast::hash(&entry.data);
         let first = *self.written.entry(position).or_insert(bytes);
@@ -271,51 +275,51 @@ impl Oracle {
     }
 
     /// Checks a node after a step.
-    pub(in crate::sim) fn look(
+    pub(in crate::sim) fn check_node(
         &mut self,
         time: u64,
         n: usize,
         nodes: &mut [Node],
     ) -> Result<(), Violation> {
         let node = &nodes[n];
-        let Some(life) = &node.life else { return Ok(()) };
-        let seen = life.agent.inspect();
-        if seen.applied.index > life.compared {
-            self.follow(time, n, &seen, nodes)?;
+        let Some(process) = &node.process else { return Ok(()) };
+        let inspection = process.agent.inspect();
+        if inspection.applied.index > process.compared_index {
+            self.check_applied(time, n, &inspection, nodes)?;
             // Compare large parts only every 16 entries. A difference in them does not disappear.
-            let whole = seen.applied.index.0 / 16 != life.compared.0 / 16;
+            let whole = inspection.applied.index.0 / 16 != process.compared_index.0 / 16;
             let own = node.incarnation;
-            self.compare(n, own, &seen, whole)?;
+            self.compare_state(n, own, &inspection, whole)?;
         }
         self.counts.lost = self.history.lost;
         self.counts.joined = self.history.joined;
         self.counts.removed = self.history.removed;
         self.counts.joint = self.history.joint;
-        if let Some(term) = seen.leader_term {
-            self.leads(n, term, nodes)?;
+        if let Some(term) = inspection.leader_term {
+            self.check_leader(n, term, nodes)?;
         }
-        let applied = seen.applied.index;
+        let applied = inspection.applied.index;
         nodes[n].applied = nodes[n].applied.max(applied);
-        if let Some(life) = &mut nodes[n].life {
-            life.compared = applied;
+        if let Some(process) = &mut nodes[n].process {
+            process.compared_index = applied;
         }
         Ok(())
     }
 
     /// Checks the entries that the node has applied since the last check: all nodes must apply the
     /// same (S17).
-    fn follow(
+    fn check_applied(
         &mut self,
         time: u64,
         n: usize,
-        seen: &Inspection<'_>,
+        inspection: &Inspection<'_>,
         nodes: &[Node],
     ) -> Result<(), Violation> {
-        let Some(life) = &nodes[n].life else { return Ok(()) };
-        let mut index = LogIndex(life.compared.0 + 1);
-        while index <= seen.applied.index {
+        let Some(process) = &nodes[n].process else { return Ok(()) };
+        let mut index = LogIndex(process.compared_index.0 + 1);
+        while index <= inspection.applied.index {
             match nodes[n].journal.entry(index) {
-                Some(entry) => self.history.applied(time, n, seen.term, entry)?,
+                Some(entry) => self.history.record_applied(time, n, inspection.term, entry)?,
                 // The entry was part of a snapshot.
                 None => ensure("S17", self.history.len() >= index.0, || {
                     format!("{n} has applied entry {index}, which is not known to be committed")
@@ -327,40 +331,43 @@ impl Oracle {
     }
 
     /// Checks that nodes with the same applied index have the same state (S14, S1).
-    fn compare(
+    fn compare_state(
         &mut self,
         n: usize,
         own: Incarnation,
-        seen: &Inspection<'_>,
+        inspection: &Inspection<'_>,
         whole: bool,
     ) -> Result<(), Violation> {
-        let state = seen.state;
+        let state = inspection.state;
         let digest = state.running.digest(&self.model.schema);
         let first = self.revisions.entry(state.revision).or_insert_with(|| state.running.clone());
         ensure("S7", first.digest(&self.model.schema) == digest, || {
             format!("{n} has other data in revision {}", state.revision)
         })?;
-        if !seen.conf_state.contains(own) {
+        if !inspection.conf_state.contains(own) {
             // A removed member stops while it applies this entry.
             return Ok(());
         }
-        let Some(reference) = self.history.state(seen.applied.index) else { return Ok(()) };
-        let electorate = self.history.electorate(seen.applied.index);
-        let same = seen.conf_state.voters.iter().eq(&electorate.voters)
-            && seen.conf_state.voters_outgoing.iter().eq(&electorate.before);
+        let Some(reference) = self.history.state(inspection.applied.index) else { return Ok(()) };
+        let electorate = self.history.electorate(inspection.applied.index);
+        let same = inspection.conf_state.voters.iter().eq(&electorate.voters)
+            && inspection.conf_state.voters_outgoing.iter().eq(&electorate.before);
         ensure("S18", same, || {
-            format!("{n} has the wrong voters at {}: {:?}", seen.applied.index, seen.conf_state)
+            format!(
+                "{n} has the wrong voters at {}: {:?}",
+                inspection.applied.index, inspection.conf_state
+            )
         })?;
         let difference = difference(reference, state, whole);
         ensure("S14", difference.is_none(), || {
             let what = difference.unwrap_or_default();
-            format!("{n} differs from the others at {}: {what}", seen.applied.index)
+            format!("{n} differs from the others at {}: {what}", inspection.applied.index)
         })
     }
 
     /// Checks that each term has only one leader, and that it has all entries that were committed
     /// before (S17).
-    fn leads(&mut self, n: usize, term: Term, nodes: &[Node]) -> Result<(), Violation> {
+    fn check_leader(&mut self, n: usize, term: Term, nodes: &[Node]) -> Result<(), Violation> {
         let leader = *self.leaders.entry(term).or_insert(n);
         ensure("S17", leader == n, || format!("{leader} and {n} are both leaders in term {term}"))?;
         self.counts.leaders = u64::try_from(self.leaders.len()).unwrap_or(u64::MAX);
@@ -378,7 +385,7 @@ impl Oracle {
     /// Checks an acknowledged change: it must be committed, durable on a majority, and applied on
     /// the node that answers (S8, S12, S20). With the policy `FullySynchronous`, all voters must
     /// have applied it (S2).
-    pub(in crate::sim) fn acknowledged(
+    pub(in crate::sim) fn check_ok(
         &mut self,
         n: usize,
         nodes: &[Node],
@@ -391,7 +398,8 @@ impl Oracle {
                 format!("{value} was acknowledged, but is not committed"),
             ));
         };
-        let applied = nodes[n].life.as_ref().map(|life| life.agent.inspect().applied.index);
+        let applied =
+            nodes[n].process.as_ref().map(|process| process.agent.inspect().applied.index);
         ensure("S8", applied.is_some_and(|applied| applied >= position.index), || {
             format!("{n} acknowledges {position:?}, but has only applied {applied:?}")
         })?;
@@ -399,10 +407,10 @@ impl Oracle {
         let holders: BTreeSet<Incarnation> =
             nodes.iter().filter(|node| holds(node)).map(|node| node.incarnation).collect();
         let on_majority =
-            |electorate: &Electorate| electorate.decides(|member| holders.contains(&member));
+            |electorate: &Electorate| electorate.is_quorum(|member| holders.contains(&member));
         // After a fence, one card commits its whole log (P4).
         let has_forced = |node: &Node| {
-            let forced = node.card.forced.filter(|forced| forced.index > position.index);
+            let forced = node.card.forced_entry.filter(|forced| forced.index > position.index);
             holds(node) && forced.is_some_and(|forced| node.journal.is_durable(forced))
         };
         // The membership may have changed in the meantime.
@@ -419,7 +427,7 @@ impl Oracle {
         let revision = self.history.revision_at(position.index);
         self.acknowledged = self.acknowledged.max(revision);
         if self.history.policy_at(position.index) != Policy::Majority {
-            self.shown = self.shown.max(revision);
+            self.visible_revision = self.visible_revision.max(revision);
         }
         // If another policy was in force for a moment, the leader did not have to wait for absent
         // members.
@@ -435,7 +443,7 @@ impl Oracle {
             })?;
         }
         if let Some(fence) = fence {
-            self.history.was_protected(fence, position.index)?;
+            self.history.check_lock_held(fence, position.index)?;
         }
         Ok(revision)
     }
@@ -447,7 +455,7 @@ impl Oracle {
 
     /// Checks a successful transfer of leadership: `n` must have been the leader in the term
     /// `requested_term` or later.
-    pub(in crate::sim) fn took_over(
+    pub(in crate::sim) fn check_transfer(
         &self,
         n: usize,
         requested_term: Term,
@@ -463,7 +471,7 @@ impl Oracle {
     pub(in crate::sim) fn record_reply(
         &mut self,
         session: SessionKey,
-        what: Effective,
+        what: EffectKind,
         ok: bool,
     ) -> Result<(), Violation> {
         let told = self.replies.entry((session, what)).or_default();
@@ -472,14 +480,14 @@ impl Oracle {
             return Ok(());
         }
         told.ok += 1;
-        let (least, times) = (told.ok, self.history.effective(session, what));
+        let (least, times) = (told.ok, self.history.effect_count(session, what));
         ensure("S12", times >= least, || {
             format!("{session:?}: {what:?} was acknowledged, but did not take effect")
         })
     }
 
     /// Records that a request was rejected. Its value must never be committed (S12).
-    pub(in crate::sim) fn denied(&mut self, value: &str) -> Result<(), Violation> {
+    pub(in crate::sim) fn record_refusal(&mut self, value: &str) -> Result<(), Violation> {
         self.fates.insert(value.to_owned(), Fate::Never);
         let position = self.history.position_of(value);
         ensure("S12", position.is_none(), || {
@@ -488,7 +496,7 @@ impl Oracle {
     }
 
     /// Checks that a reader sees the data of a committed revision (S8).
-    pub(in crate::sim) fn read(
+    pub(in crate::sim) fn check_read(
         &mut self,
         member: &str,
         revision: Revision,
@@ -506,9 +514,9 @@ impl Oracle {
     }
 
     /// Checks at the end that each value is committed as often as the replies allow (S6, S12, S13).
-    pub(in crate::sim) fn conclude(&self) -> Result<(), Violation> {
+    pub(in crate::sim) fn check_at_end(&self) -> Result<(), Violation> {
         for (value, fate) in &self.fates {
-            let times = self.history.times(value);
+            let times = self.history.commit_count(value);
             let (property, fits) = match fate {
                 Fate::Never => ("S12", times == 0),
                 Fate::Must if times == 0 => ("S6", false),
@@ -519,10 +527,10 @@ impl Oracle {
             })?;
         }
         for ((session, what), told) in &self.replies {
-            let times = self.history.effective(*session, *what);
+            let times = self.history.effect_count(*session, *what);
             // An ordinary commit of the owner also confirms.
             let most = told.ok + told.unknown;
-            let fits = times >= told.ok && (times <= most || *what == Effective::Confirm);
+            let fits = times >= told.ok && (times <= most || *what == EffectKind::Confirm);
             ensure("S13", fits, || {
                 format!("{session:?} {what:?}: {told:?}, but it took effect {times} times")
             })?;

@@ -58,7 +58,7 @@ struct Datastores {
 }
 
 impl Datastores {
-    fn carry_out(&mut self, call: &Call) -> Reply {
+    fn execute(&mut self, call: &Call) -> Reply {
         let holds_lock = self.lock_holder == Some(call.session);
         let may_change = holds_lock || self.lock_holder.is_none();
         let is_free = self.lock_holder.is_none() && self.changes == Changes::default();
@@ -130,7 +130,7 @@ impl SerialCandidate {
     }
 
     /// Records that a request may take effect at any later time, or never.
-    pub(in crate::sim) fn give_up(&mut self, number: u64) {
+    pub(in crate::sim) fn mark_unknown(&mut self, number: u64) {
         self.unknown.insert(number);
     }
 
@@ -162,7 +162,7 @@ impl SerialCandidate {
     }
 
     /// Records that all sessions are over, so that no request can take effect any more.
-    pub(in crate::sim) fn settle(&mut self) {
+    pub(in crate::sim) fn end_all_sessions(&mut self) {
         let datastores = self.continuations().into_iter().map(|explanation| explanation.datastores);
         self.explanations = datastores
             .filter(|datastores| datastores.lock_holder.is_none())
@@ -183,7 +183,7 @@ impl SerialCandidate {
                     continue;
                 }
                 let mut after = before.clone();
-                let reply = after.datastores.carry_out(call);
+                let reply = after.datastores.execute(call);
                 after.replies.insert(*number, reply);
 
                 // Without a reply or an effect, a request explains nothing.

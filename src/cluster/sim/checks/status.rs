@@ -22,18 +22,19 @@ impl World {
         self.run_until(end)?;
 
         // The alarms about applications come from the daemon.
-        let is_explained = self.oracle.history.is_pending()
+        let is_explained = self.oracle.history.has_pending_commit()
             || !self.oracle.history.last_state().locks.is_empty()
-            || self.profile.cast != ApplicationMix::Nobody;
+            || self.profile.app_mix != ApplicationMix::Absent;
         let is_stuck = self.oracle.counts.acknowledged == before
             && self.clients.iter().any(|client| !client.is_idle());
         if is_stuck && !is_explained { self.check_alarms() } else { Ok(()) }
     }
 
     /// Lets the thread of the leader compute for a long time, and then loop, which ends `Working`.
-    pub(in crate::sim) fn loop_as_leader(&mut self) -> Result<(), Violation> {
+    pub(in crate::sim) fn hang_leader(&mut self) -> Result<(), Violation> {
         let members = self.members();
-        let leader = self.nodes.iter().position(Node::decides).filter(|_| members.len() >= 3);
+        let leader =
+            self.nodes.iter().position(Node::is_active_leader).filter(|_| members.len() >= 3);
         let Some(leader) = leader else { return Ok(()) };
         let others = Vec::from_iter(members.into_iter().filter(|n| *n != leader));
 
@@ -41,7 +42,7 @@ impl World {
         self.nodes[leader].paused_until = end + 5_000 * MS;
         while self.time < end {
             for n in &others {
-                self.give(
+                self.feed_input(
                     *n,
                     NodeInput::Peer(self.nodes[leader].incarnation, PeerMessage::Working),
                 );
@@ -51,7 +52,7 @@ impl World {
         self.check_alarms()?;
 
         self.run_until(end + 4_000 * MS)?;
-        ensure("V1", others.iter().any(|n| self.nodes[*n].decides()), || {
+        ensure("V1", others.iter().any(|n| self.nodes[*n].is_active_leader()), || {
             "the leader that loops is not replaced".to_owned()
         })?;
 
@@ -62,12 +63,15 @@ impl World {
 
     fn check_alarms(&self) -> Result<(), Violation> {
         let answering = self.nodes.iter().filter(|node| node.paused_until <= self.time);
-        answering.filter_map(|node| node.life.as_ref()?.published.as_ref()).try_for_each(|shown| {
-            // In runs with seeds, the settings always differ.
-            let mut causes = alarms(&shown.view.cluster, &[]);
-            causes.retain(|it| it.severity >= AlarmSeverity::Major && it.id != "settings-differ");
+        answering.filter_map(|node| node.process.as_ref()?.published.as_ref()).try_for_each(
+            |shown| {
+                // In runs with seeds, the settings always differ.
+                let mut causes = alarms(&shown.view.cluster, &[]);
+                causes
+                    .retain(|it| it.severity >= AlarmSeverity::Major && it.id != "settings-differ");
 
-            ensure("S52", !causes.is_empty(), || format!("{} looks healthy", shown.node))
-        })
+                ensure("S52", !causes.is_empty(), || format!("{} looks healthy", shown.node))
+            },
+        )
     }
 }

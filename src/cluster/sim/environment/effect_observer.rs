@@ -13,12 +13,16 @@ const PROPOSALS_MAX: usize = 4;
 
 impl World {
     /// Records and checks the effects of a node before they are carried out.
-    pub(in crate::sim) fn look(&mut self, n: usize, effects: &Effects) -> Result<(), Violation> {
+    pub(in crate::sim) fn observe_effects(
+        &mut self,
+        n: usize,
+        effects: &Effects,
+    ) -> Result<(), Violation> {
         for persist in &effects.persist {
             for entry in &persist.write.entries {
                 // If a crash takes a forced entry back, nobody has seen it, and its term is free.
                 if !self.is_forced(n, entry) && !self.is_split_off(n) {
-                    self.oracle.wrote(n, entry)?;
+                    self.oracle.check_written(n, entry)?;
                 }
             }
             if !self.rules.hold(Rule::ProposalsStay) {
@@ -35,21 +39,21 @@ impl World {
             return Ok(());
         }
 
-        self.record_reach(n, effects);
+        self.record_reachable(n, effects);
         self.check_confirmed_in_time(n, effects)?;
         self.check_witness(n)?;
         if effects.removed {
-            self.has_left(n)?;
+            self.record_removal(n)?;
         }
         let Counts { leaders, joint, .. } = self.oracle.counts;
-        self.oracle.look(self.time, n, &mut self.nodes)?;
+        self.oracle.check_node(self.time, n, &mut self.nodes)?;
         if self.oracle.counts.joint > joint {
             self.crash_while_joint(n);
         }
         if self.oracle.counts.leaders > leaders {
             self.release_stray_messages(n);
             for proposal in std::mem::take(&mut self.proposals) {
-                self.give(n, NodeInput::Forwarded(proposal.data.to_vec()));
+                self.feed_input(n, NodeInput::Forwarded(proposal.data.to_vec()));
             }
         }
         Ok(())
@@ -57,7 +61,8 @@ impl World {
 
     /// Keeps copies of the latest proposals of a leader for the next one.
     fn keep_proposals(&mut self, n: usize, entries: &[LogEntry]) {
-        let leads = self.nodes[n].life.as_ref().and_then(|life| life.agent.inspect().leader_term);
+        let leads =
+            self.nodes[n].process.as_ref().and_then(|process| process.agent.inspect().leader_term);
         let is_own = |entry: &&LogEntry| {
             leads == Some(entry.term) && entry.kind == EntryKind::Normal && !entry.data.is_empty()
         };

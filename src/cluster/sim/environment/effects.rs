@@ -26,8 +26,8 @@ pub(in crate::sim) struct Host<'a> {
 }
 
 impl Host<'_> {
-    fn life(&mut self) -> Result<&mut super::node::Life, Option<Violation>> {
-        self.world.nodes[self.n].life.as_mut().ok_or(None)
+    fn process(&mut self) -> Result<&mut super::node::SimProcess, Option<Violation>> {
+        self.world.nodes[self.n].process.as_mut().ok_or(None)
     }
 }
 
@@ -42,30 +42,32 @@ impl crate::agent::effects::Environment for Host<'_> {
 
     fn append(&mut self, writes: &[Persist]) -> Result<(), Self::End> {
         let n = self.n;
-        let life = self.life()?;
+        let process = self.process()?;
         for persist in writes {
-            life.log
+            process
+                .log
                 .append(&persist.write)
                 .map_err(|error| Violation::new("S6", format!("{n} cannot append: {error}")))?;
         }
         Ok(())
     }
 
-    /// Takes some time: the thread waits for `World::flushed`.
+    /// Takes some time: the thread waits for `World::end_flush`.
     fn flush(&mut self) -> Result<(), Self::End> {
-        self.life()?.is_flushing = true;
-        let takes = 50 + self.world.chance.below(self.world.nodes[self.n].flush_us);
-        self.world.for_life(self.n, takes, |node, life| WorldEvent::Flushed { node, life });
+        self.process()?.is_flushing = true;
+        let takes = 50 + self.world.rng.below(self.world.nodes[self.n].flush_us);
+        self.world
+            .for_process(self.n, takes, |node, process| WorldEvent::Flushed { node, process });
         Ok(())
     }
 
     fn flush_in_background(&mut self, last: ReadyNumber) -> Result<(), Self::End> {
-        self.life()?.flushes.waiting = Some(last);
+        self.process()?.flushes.waiting = Some(last);
         Ok(self.world.begin_next_flush(self.n)?)
     }
 
     fn persisted(&mut self, last: ReadyNumber) -> Result<(), Self::End> {
-        self.life()?.agent.persisted(last);
+        self.process()?.agent.persisted(last);
         Ok(())
     }
 
@@ -73,22 +75,22 @@ impl crate::agent::effects::Environment for Host<'_> {
     fn write_in_background(&mut self, write: Persist) -> Result<(), Self::End> {
         let n = self.n;
         self.world.nodes[n].journal.append(&write.write)?;
-        let takes = 50 + self.world.chance.below(10 * self.world.nodes[n].flush_us);
+        let takes = 50 + self.world.rng.below(10 * self.world.nodes[n].flush_us);
         self.world.oracle.counts.long_writes += 1;
-        let life = self.life()?;
-        let record = life
+        let process = self.process()?;
+        let record = process
             .log
             .begin_long_record(write.write)
             .map_err(|error| Violation::new("S6", format!("{n} cannot append: {error}")))?;
-        life.long_write = Some((write.number, record));
-        self.world.for_life(n, takes, |node, life| WorldEvent::LongWritten { node, life });
+        process.long_write = Some((write.number, record));
+        self.world.for_process(n, takes, |node, process| WorldEvent::LongWritten { node, process });
         Ok(())
     }
 
     fn store_commit_index(&mut self, committed: LogPosition) -> Result<(), Self::End> {
-        self.world.for_life(self.n, 20 * MS, |node, life| WorldEvent::Committed {
+        self.world.for_process(self.n, 20 * MS, |node, process| WorldEvent::Committed {
             node,
-            life,
+            process,
             committed,
         });
         Ok(())
@@ -110,7 +112,7 @@ impl crate::agent::effects::Environment for Host<'_> {
     }
 
     fn store_next_models(&mut self, note: ModelSwitchRecord) -> Result<(), Self::End> {
-        Ok(self.world.store_models_note(self.n, note)?)
+        Ok(self.world.store_switch_record(self.n, note)?)
     }
 
     fn dry_run(&mut self, state: Box<State>) -> Result<(), Self::End> {
@@ -119,9 +121,9 @@ impl crate::agent::effects::Environment for Host<'_> {
     }
 
     fn publish(&mut self, view: Arc<View>) -> Result<(), Self::End> {
-        let (node, life) = (self.n, self.life()?);
-        let revision = life.agent.inspect().state.revision;
-        life.published = Some(PublishedView { node, view, revision });
+        let (node, process) = (self.n, self.process()?);
+        let revision = process.agent.inspect().state.revision;
+        process.published = Some(PublishedView { node, view, revision });
         Ok(())
     }
 
@@ -136,7 +138,7 @@ impl crate::agent::effects::Environment for Host<'_> {
     }
 
     fn set_lease(&mut self, lease: Lease) -> Result<(), Self::End> {
-        self.life()?.lease = lease;
+        self.process()?.lease = lease;
         self.world.oracle.counts.held += u64::from(matches!(lease, Lease::Behind { .. }));
         Ok(())
     }
@@ -146,28 +148,28 @@ impl crate::agent::effects::Environment for Host<'_> {
     }
 
     fn call_hook(&mut self, call: HookCall) -> Result<(), Self::End> {
-        Ok(self.world.call(self.n, call)?)
+        Ok(self.world.call_participant(self.n, call)?)
     }
 
     /// Takes a random time.
     fn evaluate(&mut self, started: StartedEvaluation) -> Result<(), Self::End> {
-        let chance = &mut self.world.chance;
-        let most = if chance.below(8) == 0 { 2_000 * MS } else { 40 * MS };
-        let takes = chance.below(most);
+        let rng = &mut self.world.rng;
+        let most = if rng.below(8) == 0 { 2_000 * MS } else { 40 * MS };
+        let takes = rng.below(most);
         let takes = self.world.slowed(self.n, takes);
-        self.life()?.evaluations.insert(started.id);
+        self.process()?.evaluations.insert(started.id);
         self.world.oracle.counts.evaluations += 1;
         let started = Box::new(started);
-        self.world.for_life(self.n, takes, |node, life| WorldEvent::Evaluated {
+        self.world.for_process(self.n, takes, |node, process| WorldEvent::Evaluated {
             node,
-            life,
+            process,
             started,
         });
         Ok(())
     }
 
     fn stop_evaluation(&mut self, id: EvaluationId) -> Result<(), Self::End> {
-        self.life()?.evaluations.remove(&id);
+        self.process()?.evaluations.remove(&id);
         Ok(())
     }
 
@@ -179,7 +181,7 @@ impl crate::agent::effects::Environment for Host<'_> {
     fn set_idle_peers(&mut self, _: BTreeSet<Incarnation>) {}
 
     fn set_peers(&mut self, members: MemberList) -> Result<(), Self::End> {
-        self.world.wants_peers(self.n, &members);
+        self.world.update_peers(self.n, &members);
         Ok(())
     }
 
@@ -190,12 +192,12 @@ impl crate::agent::effects::Environment for Host<'_> {
     }
 
     fn request_snapshot(&mut self, _: SnapshotPurpose) -> Result<(), Self::End> {
-        self.life()?.snapshot_at = 0;
+        self.process()?.snapshot_at = 0;
         Ok(())
     }
 
     fn answer(&mut self, reply: ReplyTo, answer: Answer) -> Result<(), Self::End> {
-        Ok(self.world.answered(self.n, reply, answer)?)
+        Ok(self.world.on_answer(self.n, reply, answer)?)
     }
 
     fn end_session(&mut self, end: SessionClose) -> Result<(), Self::End> {
@@ -203,7 +205,7 @@ impl crate::agent::effects::Environment for Host<'_> {
     }
 
     fn terminate(&mut self, why: String, _: bool) -> Self::End {
-        self.world.ends(self.n, &why).err()
+        self.world.on_agent_end(self.n, &why).err()
     }
 
     fn wait_for_cluster(&mut self) -> Result<(), Self::End> {
@@ -213,8 +215,8 @@ impl crate::agent::effects::Environment for Host<'_> {
 
     fn open_netconf(&mut self) -> Result<(), Self::End> {
         let n = self.n;
-        self.world.say(format_args!("{n} is ready"));
-        self.life()?.ready = true;
+        self.world.trace(format_args!("{n} is ready"));
+        self.process()?.ready = true;
         Ok(())
     }
 }

@@ -26,7 +26,7 @@ pub(in crate::sim) struct Journal {
 }
 
 impl Content {
-    fn take(&mut self, write: &LogWrite) {
+    fn apply(&mut self, write: &LogWrite) {
         if let Some(hard_state) = write.hard_state {
             self.hard_state = hard_state;
         }
@@ -46,7 +46,7 @@ impl Content {
             || self.entries.get(&position.index).is_some_and(|entry| entry.term == position.term)
     }
 
-    fn is(&self, recovered: &RecoveredLog) -> bool {
+    fn matches_recovered(&self, recovered: &RecoveredLog) -> bool {
         let base = recovered.base().index;
         let behind = self.entries.range(LogIndex(base.0 + 1)..).map(|(_, entry)| entry);
         let ours = (self.hard_state.term, self.hard_state.vote);
@@ -60,11 +60,14 @@ impl Journal {
     pub(in crate::sim) fn append(&mut self, write: &LogWrite) -> Result<(), Violation> {
         if let Some(next) = write.hard_state {
             let last = self.written.hard_state;
-            let turned = last.term == next.term && last.vote.is_some() && last.vote != next.vote;
-            ensure("S21", next.term >= last.term && !turned, || format!("{last:?} -> {next:?}"))?;
+            let has_changed_vote =
+                last.term == next.term && last.vote.is_some() && last.vote != next.vote;
+            ensure("S21", next.term >= last.term && !has_changed_vote, || {
+                format!("{last:?} -> {next:?}")
+            })?;
         }
         if !write.is_empty() {
-            self.written.take(write);
+            self.written.apply(write);
             self.pending.push(write.clone());
         }
         Ok(())
@@ -84,7 +87,7 @@ impl Journal {
     /// Records that the writes of that flush are durable.
     pub(in crate::sim) fn flush_ends(&mut self) {
         for write in self.pending.drain(..std::mem::take(&mut self.covered)) {
-            self.durable.take(&write);
+            self.durable.apply(&write);
         }
     }
 
@@ -105,13 +108,21 @@ impl Journal {
 
     /// Checks the log after a recovery: all durable data is there, and the last write is there
     /// completely or not at all (S6, S21).
-    pub(in crate::sim) fn recovered(&mut self, recovered: &RecoveredLog) -> Result<(), Violation> {
+    pub(in crate::sim) fn check_recovered(
+        &mut self,
+        recovered: &RecoveredLog,
+    ) -> Result<(), Violation> {
         let installed = recovered.base().index
             > self.durable.entries.keys().next_back().copied().unwrap_or(self.durable.base.index);
         let mut flushed = self.durable.clone();
-        self.pending.iter().take(std::mem::take(&mut self.covered)).for_each(|it| flushed.take(it));
-        let known =
-            installed || [&self.durable, &flushed, &self.written].iter().any(|it| it.is(recovered));
+        self.pending
+            .iter()
+            .take(std::mem::take(&mut self.covered))
+            .for_each(|it| flushed.apply(it));
+        let known = installed
+            || [&self.durable, &flushed, &self.written]
+                .iter()
+                .any(|it| it.matches_recovered(recovered));
         ensure("S6", known && recovered.hard_state.term >= self.durable.hard_state.term, || {
             let last = self.durable.entries.keys().next_back();
             let found = recovered.last();

@@ -16,7 +16,7 @@ use std::sync::Arc;
 const SILENCE_US: u64 = 2_000 * MS;
 
 /// The largest number of stray messages that wait for the next leader.
-const AMBUSH_MAX: usize = 64;
+const HELD_STRAYS_MAX: usize = 64;
 
 /// One direction between two nodes.
 #[derive(Default)]
@@ -25,21 +25,21 @@ struct Direction {
     /// Packets that wait until the direction is free again, as TCP would resend them.
     held: Vec<Packet>,
     /// The arrival time of the last packet in each lane.
-    arrives: BTreeMap<Lane, u64>,
+    last_arrivals: BTreeMap<Lane, u64>,
     /// The time until which the messages of Raft are lost, while all others pass.
     loses_raft_until: u64,
 }
 
 /// The connection between two nodes.
 #[derive(Default)]
-struct Pair {
+struct Connection {
     connected: bool,
     /// The number of the connection. It rises with each new one.
     epoch: u64,
     /// True if an attempt to connect is scheduled.
     connecting: bool,
     /// The nodes that have not noticed yet that the last connection broke.
-    unaware: Vec<usize>,
+    unaware_nodes: Vec<usize>,
 }
 
 /// A packet on its way.
@@ -70,10 +70,10 @@ enum PacketContent {
 /// A message of an agent that left its connection. It arrives at any time, whatever happens to the
 /// connection.
 #[derive(Debug, Clone)]
-pub(in crate::sim) struct Stray {
+pub(in crate::sim) struct StrayMessage {
     from: Incarnation,
     to: usize,
-    life: u64,
+    process: u64,
     bytes: Vec<u8>,
     is_request: bool,
 }
@@ -87,7 +87,7 @@ pub(in crate::sim) struct NetworkQuality {
     /// The number of packets in a thousand that are lost. The next two fields are the same for
     /// duplicated and delayed packets.
     pub(in crate::sim) lost: u64,
-    pub(in crate::sim) twice: u64,
+    pub(in crate::sim) duplicated: u64,
     pub(in crate::sim) late: u64,
     /// The number of agent messages in a thousand that go astray. The same number are delivered,
     /// but also leave a stray copy.
@@ -102,28 +102,28 @@ impl NetworkQuality {
         latency_us: (50, MS),
         bulk_us: 0,
         lost: 0,
-        twice: 0,
+        duplicated: 0,
         late: 0,
         stray: 0,
         stray_us: 0,
     };
 
     /// Draws the quality of the network for a run.
-    pub(in crate::sim) fn draw(chance: &mut SplitMix64, is_hostile: bool) -> Self {
-        let wild = if chance.below(4) == 0 { 8 } else { 0 };
+    pub(in crate::sim) fn draw(rng: &mut SplitMix64, is_hostile: bool) -> Self {
+        let fault_rate = if rng.below(4) == 0 { 8 } else { 0 };
         Self {
-            latency_us: (50, 200 + chance.below(5) * chance.below(4 * MS)),
-            bulk_us: if chance.below(4) == 0 { 60 * MS } else { 0 },
-            lost: wild,
-            twice: wild,
-            late: wild,
+            latency_us: (50, 200 + rng.below(5) * rng.below(4 * MS)),
+            bulk_us: if rng.below(4) == 0 { 60 * MS } else { 0 },
+            lost: fault_rate,
+            duplicated: fault_rate,
+            late: fault_rate,
             stray: if is_hostile { 150 } else { 0 },
-            stray_us: if chance.below(2) == 0 { 300 * MS } else { 3_000 * MS },
+            stray_us: if rng.below(2) == 0 { 300 * MS } else { 3_000 * MS },
         }
     }
 
     /// Ends all losses.
-    pub(in crate::sim) fn clear(&mut self) {
+    pub(in crate::sim) fn end_losses(&mut self) {
         (self.lost, self.stray) = (0, 0);
     }
 }
@@ -131,8 +131,8 @@ impl NetworkQuality {
 /// All connections.
 pub(in crate::sim) struct Network {
     directions: BTreeMap<(usize, usize), Direction>,
-    pairs: BTreeMap<(usize, usize), Pair>,
-    pub(in crate::sim) weather: NetworkQuality,
+    pairs: BTreeMap<(usize, usize), Connection>,
+    pub(in crate::sim) quality: NetworkQuality,
 }
 
 fn pair_of(a: usize, b: usize) -> (usize, usize) {
@@ -140,20 +140,22 @@ fn pair_of(a: usize, b: usize) -> (usize, usize) {
 }
 
 impl Network {
-    pub(in crate::sim) fn new(weather: NetworkQuality) -> Self {
-        Self { directions: BTreeMap::new(), pairs: BTreeMap::new(), weather }
+    pub(in crate::sim) fn new(quality: NetworkQuality) -> Self {
+        Self { directions: BTreeMap::new(), pairs: BTreeMap::new(), quality }
     }
 
     fn direction(&mut self, from: usize, to: usize) -> &mut Direction {
         self.directions.entry((from, to)).or_default()
     }
 
-    fn pair(&mut self, a: usize, b: usize) -> &mut Pair {
+    fn pair(&mut self, a: usize, b: usize) -> &mut Connection {
         self.pairs.entry(pair_of(a, b)).or_default()
     }
 
-    fn is_free(&self, a: usize, b: usize) -> bool {
-        [(a, b), (b, a)].iter().all(|way| self.directions.get(way).is_none_or(|way| !way.blocked))
+    fn is_unblocked(&self, a: usize, b: usize) -> bool {
+        [(a, b), (b, a)]
+            .iter()
+            .all(|link| self.directions.get(link).is_none_or(|link| !link.blocked))
     }
 }
 
@@ -203,7 +205,7 @@ impl World {
         );
         if may_stray
             && self.network.pair(from, to).connected
-            && self.strays(from, to, &bytes, is_request)
+            && self.divert_stray(from, to, &bytes, is_request)
         {
             return;
         }
@@ -215,19 +217,20 @@ impl World {
 
     /// Decides whether a message goes astray instead of being sent. Sometimes only a copy goes
     /// astray.
-    fn strays(&mut self, from: usize, to: usize, bytes: &[u8], is_request: bool) -> bool {
-        let NetworkQuality { stray, stray_us, .. } = self.network.weather;
-        let draw = if stray > 0 { self.chance.below(1000) } else { u64::MAX };
+    fn divert_stray(&mut self, from: usize, to: usize, bytes: &[u8], is_request: bool) -> bool {
+        let NetworkQuality { stray, stray_us, .. } = self.network.quality;
+        let draw = if stray > 0 { self.rng.below(1000) } else { u64::MAX };
         if draw < 2 * stray {
-            let wait = MS + self.chance.below(stray_us);
+            let wait = MS + self.rng.below(stray_us);
             let (from, bytes) = (self.nodes[from].incarnation, bytes.to_vec());
-            let life = self.nodes[to].life.as_ref().map(|life| life.number);
-            let stray = life.map(|life| Stray { from, to, life, bytes, is_request });
+            let process = self.nodes[to].process.as_ref().map(|process| process.number);
+            let stray =
+                process.map(|process| StrayMessage { from, to, process, bytes, is_request });
             match stray {
-                Some(stray) if self.chance.below(2) == 0 => {
-                    let full = self.ambush.len() >= AMBUSH_MAX;
-                    self.ambush.drain(..usize::from(full));
-                    self.ambush.push(stray);
+                Some(stray) if self.rng.below(2) == 0 => {
+                    let full = self.held_strays.len() >= HELD_STRAYS_MAX;
+                    self.held_strays.drain(..usize::from(full));
+                    self.held_strays.push(stray);
                 }
                 Some(stray) => self.after(wait, WorldEvent::Stray(stray)),
                 None => {}
@@ -240,12 +243,12 @@ impl World {
     /// messages to its predecessor. A request is only released if it was sent to the new leader
     /// itself, in an earlier term.
     pub(in crate::sim) fn release_stray_messages(&mut self, leader: usize) {
-        let ambush = std::mem::take(&mut self.ambush);
-        let comes = |stray: &Stray| !stray.is_request || stray.to == leader;
+        let ambush = std::mem::take(&mut self.held_strays);
+        let comes = |stray: &StrayMessage| !stray.is_request || stray.to == leader;
         let (come, stay): (Vec<_>, _) = ambush.into_iter().partition(comes);
-        self.ambush = stay;
+        self.held_strays = stay;
         for stray in come {
-            let wait = self.chance.below(10 * MS);
+            let wait = self.rng.below(10 * MS);
             self.after(wait, WorldEvent::Stray(stray));
         }
     }
@@ -253,38 +256,40 @@ impl World {
     /// Lets a removed member send false messages. It still has its keys, and tells the other
     /// members that they have been removed.
     pub(in crate::sim) fn send_false_messages(&mut self, liar: usize) {
-        if !self.profile.have_liars {
+        if !self.profile.has_liars {
             return;
         }
         let from = self.nodes[liar].incarnation;
         let bytes = PeerMessage::Removed.encode().expect("a message can be encoded");
         for to in 0..self.nodes.len() {
-            let Some(life) = &self.nodes[to].life else { continue };
-            let state = life.agent.inspect().state;
+            let Some(process) = &self.nodes[to].process else { continue };
+            let state = process.agent.inspect().state;
             let knows = from.0 < state.next_incarnation && state.member(from).is_none();
             if to != liar && knows && !state.members.is_empty() {
-                let life = life.number;
-                let message = Stray { from, to, life, bytes: bytes.clone(), is_request: false };
-                let wait = self.chance.below(300 * MS);
+                let process = process.number;
+                let message =
+                    StrayMessage { from, to, process, bytes: bytes.clone(), is_request: false };
+                let wait = self.rng.below(300 * MS);
                 self.after(wait, WorldEvent::Stray(message));
             }
         }
     }
 
-    pub(in crate::sim) fn deliver_stray(&mut self, stray: Stray) {
-        let Stray { from, to, life, bytes, .. } = stray;
-        if self.lives(to, life) {
+    pub(in crate::sim) fn deliver_stray(&mut self, stray: StrayMessage) {
+        let StrayMessage { from, to, process, bytes, .. } = stray;
+        if self.is_running(to, process) {
             let message =
                 PeerMessage::decode(&bytes, Vec::new()).expect("an encoded message can be decoded");
-            self.say(format_args!("{from}->{to} late: {}", brief(&message)));
-            self.give(to, NodeInput::Peer(from, message));
+            self.trace(format_args!("{from}->{to} late: {}", brief(&message)));
+            self.feed_input(to, NodeInput::Peer(from, message));
         }
     }
 
     /// Sends a snapshot from the disk of the sender.
     pub(in crate::sim) fn send_snapshot(&mut self, from: usize, snapshot: SendSnapshot) {
         let Some(to) = self.node_of(snapshot.to) else {
-            return self.give(from, NodeInput::SnapshotSent(snapshot.to, SnapshotDelivery::Failed));
+            return self
+                .feed_input(from, NodeInput::SnapshotSent(snapshot.to, SnapshotDelivery::Failed));
         };
         let disk = Arc::new(self.nodes[from].disk.clone());
         let mut bytes = Vec::new();
@@ -309,7 +314,7 @@ impl World {
 
     fn snapshot_failed(&mut self, from: usize, to: usize) {
         let to = self.nodes[to].incarnation;
-        self.give(from, NodeInput::SnapshotSent(to, SnapshotDelivery::Failed));
+        self.feed_input(from, NodeInput::SnapshotSent(to, SnapshotDelivery::Failed));
     }
 
     fn dispatch(&mut self, from: usize, to: usize, what: PacketContent) {
@@ -318,27 +323,26 @@ impl World {
             return;
         }
         let packet = Packet { from, to, epoch: pair.epoch, what };
-        let weather = self.network.weather;
-        if self.chance.below(1000) < weather.lost
-            && matches!(packet.what, PacketContent::Message(..))
+        let quality = self.network.quality;
+        if self.rng.below(1000) < quality.lost && matches!(packet.what, PacketContent::Message(..))
         {
             return;
         }
-        if self.chance.below(1000) < weather.twice {
-            self.carry(packet.clone());
+        if self.rng.below(1000) < quality.duplicated {
+            self.transmit(packet.clone());
         }
-        self.carry(packet);
+        self.transmit(packet);
     }
 
-    fn carry(&mut self, packet: Packet) {
-        let (low, high) = self.network.weather.latency_us;
-        let late = self.chance.below(1000) < self.network.weather.late;
-        let mut takes = low + self.chance.below(high - low + 1);
-        let bulk_us = self.network.weather.bulk_us;
+    fn transmit(&mut self, packet: Packet) {
+        let (low, high) = self.network.quality.latency_us;
+        let late = self.rng.below(1000) < self.network.quality.late;
+        let mut takes = low + self.rng.below(high - low + 1);
+        let bulk_us = self.network.quality.bulk_us;
         let lane = match &packet.what {
             PacketContent::Message(Lane::Urgent, ..) => Lane::Urgent,
             PacketContent::Message(Lane::Bulk, ..) => {
-                takes += if bulk_us > 0 { self.chance.below(bulk_us) } else { 0 };
+                takes += if bulk_us > 0 { self.rng.below(bulk_us) } else { 0 };
                 Lane::Bulk
             }
             PacketContent::Snapshot(SnapshotPacket { bytes, .. }) => {
@@ -347,12 +351,12 @@ impl World {
             }
         };
         let time = self.time;
-        let way = self.network.direction(packet.from, packet.to);
-        if way.blocked {
-            way.held.push(packet);
+        let link = self.network.direction(packet.from, packet.to);
+        if link.blocked {
+            link.held.push(packet);
             return;
         }
-        let last = way.arrives.entry(lane).or_default();
+        let last = link.last_arrivals.entry(lane).or_default();
         let at = if late { time + takes * 20 } else { (time + takes).max(*last + 1) };
         if !late {
             *last = at;
@@ -380,30 +384,30 @@ impl World {
             PacketContent::Message(_, bytes, beside) => {
                 let message =
                     PeerMessage::decode(&bytes, beside).expect("an encoded message can be decoded");
-                self.say(format_args!("{from}->{to} {}", brief(&message)));
-                self.give(to, NodeInput::Peer(sender, message));
+                self.trace(format_args!("{from}->{to} {}", brief(&message)));
+                self.feed_input(to, NodeInput::Peer(sender, message));
             }
             PacketContent::Snapshot(snapshot) => {
-                self.say(format_args!("{from}->{to} snapshot {}", snapshot.index));
-                self.take_snapshot_in(from, to, snapshot)?;
+                self.trace(format_args!("{from}->{to} snapshot {}", snapshot.index));
+                self.receive_snapshot(from, to, snapshot)?;
             }
         }
         Ok(())
     }
 
-    fn take_snapshot_in(
+    fn receive_snapshot(
         &mut self,
         from: usize,
         to: usize,
         SnapshotPacket { index, ref bytes, frame }: SnapshotPacket,
     ) -> Result<(), Violation> {
         let meta = self.nodes[from].snapshots.get(&index).cloned();
-        let (Some(meta), true) = (meta, self.nodes[to].life.is_some()) else {
+        let (Some(meta), true) = (meta, self.nodes[to].process.is_some()) else {
             self.snapshot_failed(from, to);
             return Ok(());
         };
         let state = self
-            .state_of(to, bytes)
+            .decode_state(to, bytes)
             .map_err(|error| Violation::new("S14", format!("a snapshot of {from}: {error}")))?;
         let disk = Arc::new(self.nodes[to].disk.clone());
         let written = SnapshotWriter::begin(disk, meta.clone()).and_then(|mut writer| {
@@ -414,8 +418,8 @@ impl World {
         if written.is_ok() {
             self.nodes[to].snapshots.insert(index, meta.clone());
             let state = Box::new(state);
-            self.give(to, NodeInput::SnapshotArrived { from: sender, meta, state, frame });
-            self.give(from, NodeInput::SnapshotSent(receiver, SnapshotDelivery::Arrived));
+            self.feed_input(to, NodeInput::SnapshotArrived { from: sender, meta, state, frame });
+            self.feed_input(from, NodeInput::SnapshotSent(receiver, SnapshotDelivery::Arrived));
         } else {
             self.snapshot_failed(from, to);
         }
@@ -427,7 +431,7 @@ impl World {
         let pair = self.network.pair(a, b);
         if !pair.connected && !pair.connecting {
             pair.connecting = true;
-            let wait = 5 * MS + self.chance.below(100 * MS);
+            let wait = 5 * MS + self.rng.below(100 * MS);
             self.after(wait, WorldEvent::Connect(a, b));
         }
     }
@@ -437,22 +441,22 @@ impl World {
         if self.network.pair(a, b).connected {
             return;
         }
-        let alive = [a, b].iter().all(|node| self.nodes[*node].life.is_some());
+        let alive = [a, b].iter().all(|node| self.nodes[*node].process.is_some());
         if !alive {
             // A node connects again when it starts.
             return;
         }
-        if !self.network.is_free(a, b) || !self.is_linked(a, b) || !self.compare_models(a, b) {
+        if !self.network.is_unblocked(a, b) || !self.is_linked(a, b) || !self.compare_models(a, b) {
             return self.connect_soon(a, b);
         }
         self.report_lost_connection(a, b);
         let pair = self.network.pair(a, b);
         pair.connected = true;
         pair.epoch += 1;
-        self.say(format_args!("{a}={b} connected"));
+        self.trace(format_args!("{a}={b} connected"));
         for (node, peer) in [(a, b), (b, a)] {
             let peer = self.nodes[peer].incarnation;
-            self.give(node, NodeInput::Connected(peer));
+            self.feed_input(node, NodeInput::Connected(peer));
         }
     }
 
@@ -464,7 +468,7 @@ impl World {
             return;
         }
         pair.connected = false;
-        pair.unaware = vec![a, b];
+        pair.unaware_nodes = vec![a, b];
         let epoch = pair.epoch;
         let mut failed = Vec::new();
         for (from, to) in [(a, b), (b, a)] {
@@ -476,22 +480,22 @@ impl World {
         for (from, to) in failed {
             self.snapshot_failed(from, to);
         }
-        self.say(format_args!("{a}={b} broken, silently: {silently}"));
-        let wait = if silently { SILENCE_US } else { self.chance.below(2 * MS) };
+        self.trace(format_args!("{a}={b} broken, silently: {silently}"));
+        let wait = if silently { SILENCE_US } else { self.rng.below(2 * MS) };
         self.after(wait, WorldEvent::Broken(a, b, epoch));
         self.connect_soon(a, b);
     }
 
-    pub(in crate::sim) fn broken(&mut self, a: usize, b: usize, epoch: u64) {
+    pub(in crate::sim) fn on_broken(&mut self, a: usize, b: usize, epoch: u64) {
         if self.network.pair(a, b).epoch == epoch {
             self.report_lost_connection(a, b);
         }
     }
 
     fn report_lost_connection(&mut self, a: usize, b: usize) {
-        for node in std::mem::take(&mut self.network.pair(a, b).unaware) {
+        for node in std::mem::take(&mut self.network.pair(a, b).unaware_nodes) {
             let peer = self.nodes[if node == a { b } else { a }].incarnation;
-            self.give(node, NodeInput::Lost(peer));
+            self.feed_input(node, NodeInput::Lost(peer));
         }
     }
 
@@ -502,7 +506,7 @@ impl World {
             if other != node {
                 self.disconnect(node, other, silently);
                 // The crashed node itself is not informed.
-                self.network.pair(node, other).unaware.retain(|end| *end != node);
+                self.network.pair(node, other).unaware_nodes.retain(|end| *end != node);
             }
         }
     }
@@ -510,8 +514,8 @@ impl World {
     /// Delays further packets in the bulk lane of one direction until the time `until`, as a long
     /// message would. Heartbeats, elections and leases still pass.
     pub(in crate::sim) fn delay_bulk(&mut self, from: usize, to: usize, until: u64) {
-        self.say(format_args!("{from}->{to} bulk is delayed until {} ms", until / MS));
-        let last = self.network.direction(from, to).arrives.entry(Lane::Bulk).or_default();
+        self.trace(format_args!("{from}->{to} bulk is delayed until {} ms", until / MS));
+        let last = self.network.direction(from, to).last_arrivals.entry(Lane::Bulk).or_default();
         *last = until.max(*last);
     }
 
@@ -520,18 +524,18 @@ impl World {
         self.network.direction(from, to).loses_raft_until = until;
     }
 
-    /// Blocks one direction between two nodes until `free`.
+    /// Blocks one direction between two nodes until `unblock`.
     pub(in crate::sim) fn block(&mut self, from: usize, to: usize) {
-        let way = self.network.direction(from, to);
-        if !way.blocked {
-            way.blocked = true;
+        let link = self.network.direction(from, to);
+        if !link.blocked {
+            link.blocked = true;
             let epoch = self.network.pair(from, to).epoch;
             self.after(SILENCE_US, WorldEvent::Silent(from, to, epoch));
         }
     }
 
     /// Closes the connection if one direction has been blocked for a long time.
-    pub(in crate::sim) fn silent(&mut self, from: usize, to: usize, epoch: u64) {
+    pub(in crate::sim) fn on_silence(&mut self, from: usize, to: usize, epoch: u64) {
         let same = self.network.pair(from, to).epoch == epoch;
         if same && self.network.direction(from, to).blocked {
             self.disconnect(from, to, false);
@@ -539,19 +543,19 @@ impl World {
     }
 
     /// Unblocks a direction, and delivers the waiting packets in order.
-    pub(in crate::sim) fn free(&mut self, from: usize, to: usize) {
-        let way = self.network.direction(from, to);
-        way.blocked = false;
-        for packet in std::mem::take(&mut way.held) {
-            self.carry(packet);
+    pub(in crate::sim) fn unblock(&mut self, from: usize, to: usize) {
+        let link = self.network.direction(from, to);
+        link.blocked = false;
+        for packet in std::mem::take(&mut link.held) {
+            self.transmit(packet);
         }
     }
 
     /// Unblocks all directions.
-    pub(in crate::sim) fn free_all(&mut self) {
-        let ways: Vec<(usize, usize)> = self.network.directions.keys().copied().collect();
-        for (from, to) in ways {
-            self.free(from, to);
+    pub(in crate::sim) fn unblock_all(&mut self) {
+        let links: Vec<(usize, usize)> = self.network.directions.keys().copied().collect();
+        for (from, to) in links {
+            self.unblock(from, to);
             self.connect_soon(from, to);
         }
     }

@@ -12,9 +12,9 @@ use crate::raft::{ReadyNumber, SnapshotDelivery, SnapshotMeta};
 use crate::replication::lineage::fork::Fork;
 use crate::replication::message::PeerMessage;
 use crate::replication::state::State;
-use crate::sim::checks::isolated_nodes::Unconfirmed;
+use crate::sim::checks::isolated_nodes::SeenCommit;
 use crate::sim::workload::applications::SimApplications;
-use crate::sim::workload::participants::Scripted;
+use crate::sim::workload::participants::SimParticipant;
 use crate::storage::simulated_disk::{SimulatedDisk, Unsynced};
 use crate::storage::{Log, LongRecord};
 use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, ValidatorEvent};
@@ -28,7 +28,7 @@ use std::sync::Arc;
 
 /// A point at which a node can crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::sim) enum Boundary {
+pub(in crate::sim) enum CrashPoint {
     /// Before an effect, when this many kinds of effects are left to carry out.
     Effects(usize),
     /// During a write to the log, at the disk operation with this number.
@@ -39,11 +39,11 @@ pub(in crate::sim) enum Boundary {
 
 /// The kind of a crash.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::sim) struct Death {
+pub(in crate::sim) struct Crash {
     pub(in crate::sim) unsynced: Unsynced,
     /// True if the power fails: the other nodes do not notice such a crash at once. Otherwise, only
     /// the process ends.
-    pub(in crate::sim) power: bool,
+    pub(in crate::sim) is_power_loss: bool,
     /// The time until the next start, in microseconds.
     pub(in crate::sim) down_us: u64,
 }
@@ -51,8 +51,8 @@ pub(in crate::sim) struct Death {
 /// A crash that will happen at a certain point.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::sim) struct PlannedCrash {
-    pub(in crate::sim) at: Boundary,
-    pub(in crate::sim) death: Death,
+    pub(in crate::sim) at: CrashPoint,
+    pub(in crate::sim) crash: Crash,
 }
 
 /// The clocks of a node.
@@ -74,7 +74,7 @@ impl Clock {
     }
 
     /// Returns the first time of the simulation at which the monotonic clock shows `at`.
-    pub(in crate::sim) fn when(&self, at: Timestamp) -> u64 {
+    pub(in crate::sim) fn time_of(&self, at: Timestamp) -> u64 {
         let local = (at.0.saturating_mul(1000)).saturating_sub(self.offset_us);
         (local.saturating_mul(1_000_000) / self.rate).saturating_add(1)
     }
@@ -122,7 +122,7 @@ pub(in crate::sim) struct Node {
     pub(in crate::sim) is_gone: bool,
     /// The content of the file with its provisional change.
     pub(in crate::sim) provisional: Vec<u8>,
-    pub(in crate::sim) guard: crate::sim::scripted::validators::SimGuard,
+    pub(in crate::sim) validator: crate::sim::scripted::validators::SimValidator,
     /// The task that its agent has left for the next start.
     pub(in crate::sim) next_start: Option<NextStart>,
     pub(in crate::sim) models: crate::sim::final_phase::upgrade::SimModels,
@@ -130,9 +130,9 @@ pub(in crate::sim) struct Node {
     pub(in crate::sim) disk: SimulatedDisk,
     pub(in crate::sim) clock: Clock,
     pub(in crate::sim) journal: Journal,
-    pub(in crate::sim) life: Option<Life>,
+    pub(in crate::sim) process: Option<SimProcess>,
     /// The number of its starts.
-    pub(in crate::sim) lives: u64,
+    pub(in crate::sim) start_count: u64,
     /// The highest index that it has ever applied.
     pub(in crate::sim) applied: LogIndex,
     /// All snapshots that were ever on its disk.
@@ -140,7 +140,7 @@ pub(in crate::sim) struct Node {
     /// The indexes that it applied during the last second, with their times.
     pub(in crate::sim) applied_at: VecDeque<(u64, LogIndex)>,
     /// The lowest commit index that its disk may have after a power failure.
-    pub(in crate::sim) known: LogIndex,
+    pub(in crate::sim) commit_floor: LogIndex,
     /// The time until which the node is paused.
     pub(in crate::sim) paused_until: u64,
     /// The longest duration of a flush, in microseconds.
@@ -149,13 +149,13 @@ pub(in crate::sim) struct Node {
 
 impl Node {
     /// Returns whether this node is a leader that can evaluate changes.
-    pub(in crate::sim) fn decides(&self) -> bool {
-        self.life.as_ref().is_some_and(|life| life.agent.inspect().is_active_leader)
+    pub(in crate::sim) fn is_active_leader(&self) -> bool {
+        self.process.as_ref().is_some_and(|process| process.agent.inspect().is_active_leader)
     }
 }
 
 /// One process of a node, from its start to its crash.
-pub(in crate::sim) struct Life {
+pub(in crate::sim) struct SimProcess {
     pub(in crate::sim) number: u64,
     pub(in crate::sim) agent: Agent,
     pub(in crate::sim) log: Log,
@@ -165,7 +165,7 @@ pub(in crate::sim) struct Life {
     /// True if the thread is already scheduled to process the inbox.
     pub(in crate::sim) is_scheduled: bool,
     /// The remaining effects, if the thread has to wait before it can carry them out.
-    pub(in crate::sim) course: Option<EffectRunner>,
+    pub(in crate::sim) runner: Option<EffectRunner>,
     /// True if the thread waits for the disk.
     pub(in crate::sim) is_flushing: bool,
     pub(in crate::sim) flushes: SimFlushes,
@@ -180,25 +180,25 @@ pub(in crate::sim) struct Life {
     pub(in crate::sim) snapshot_at: u64,
     /// The snapshot that is being written.
     pub(in crate::sim) snapshot: Option<(SnapshotMeta, Box<State>)>,
-    pub(in crate::sim) doom: Option<PlannedCrash>,
-    pub(in crate::sim) participants: Vec<Scripted>,
+    pub(in crate::sim) crash_plan: Option<PlannedCrash>,
+    pub(in crate::sim) participants: Vec<SimParticipant>,
     pub(in crate::sim) applications: SimApplications,
     /// The running evaluations that have not been stopped.
     pub(in crate::sim) evaluations: BTreeSet<EvaluationId>,
     /// The number of times in a row that the thread wanted to wake up at once.
-    pub(in crate::sim) restless: u32,
+    pub(in crate::sim) busy_wakeups: u32,
     /// The last applied index that was compared with the reference.
-    pub(in crate::sim) compared: LogIndex,
+    pub(in crate::sim) compared_index: LogIndex,
     /// The members that have connected since the last check.
     pub(in crate::sim) new_peers: BTreeSet<Incarnation>,
-    pub(in crate::sim) unconfirmed: Option<Unconfirmed>,
+    pub(in crate::sim) pending_commit: Option<SeenCommit>,
     /// The last term in which it has decided requests.
-    pub(in crate::sim) decided_in: Term,
+    pub(in crate::sim) checked_term: Term,
 }
 
-impl Life {
+impl SimProcess {
     /// Gives one input to the agent.
-    pub(in crate::sim) fn take_in(&mut self, now: Now, input: NodeInput) {
+    pub(in crate::sim) fn handle_input(&mut self, now: Now, input: NodeInput) {
         let agent = &mut self.agent;
         match input {
             NodeInput::Request(reply, event) => agent.on_session_event(now, reply, event),

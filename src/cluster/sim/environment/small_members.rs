@@ -14,7 +14,7 @@ impl World {
     }
 
     pub(in crate::sim) fn memory_of(&self, n: usize) -> MemoryShares {
-        if self.device.small == Some(n) {
+        if self.device.small_member == Some(n) {
             return MemoryShares::from_setting(1 << 20);
         }
         if self.is_small(n) { SMALL_BUDGET } else { MemoryShares::default() }
@@ -28,8 +28,8 @@ impl World {
 
     /// Checks that a queue has no entry twice, and exceeds its share only with a single message.
     pub(in crate::sim) fn check_queues(&self, n: usize) -> Result<(), Violation> {
-        let Some(life) = &self.nodes[n].life else { return Ok(()) };
-        for frames in life.agent.waiting_frames() {
+        let Some(process) = &self.nodes[n].process else { return Ok(()) };
+        for frames in process.agent.waiting_frames() {
             let mut bytes: usize = frames.iter().map(|(own_bytes, _)| own_bytes).sum();
             let mut held: Vec<&EntryPayload> = Vec::new();
             for payload in frames.iter().flat_map(|(_, large)| *large) {

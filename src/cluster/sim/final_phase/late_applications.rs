@@ -2,7 +2,7 @@
 //! the application is late on each (PROTOCOL M8).
 
 use crate::sim::checks::oracle::{Violation, ensure};
-use crate::sim::environment::node::Death;
+use crate::sim::environment::node::Crash;
 use crate::sim::workload::applications::{ApplicationMix, REQUIRED, SUBSCRIPTIONS};
 use crate::sim::workload::plans::Action;
 use crate::sim::world::{MS, World};
@@ -15,8 +15,8 @@ const START_US: u64 = 3_000 * MS;
 const ATTEMPTS: usize = 15;
 
 impl World {
-    pub(in crate::sim) fn has_stand_ins(&self) -> bool {
-        self.profile.cast == ApplicationMix::Required
+    pub(in crate::sim) fn has_late_applications(&self) -> bool {
+        self.profile.app_mix == ApplicationMix::Required
             && self.seed / 40 % 3 == 2
             && !self.profile.has_views
     }
@@ -25,7 +25,7 @@ impl World {
     /// none passes after that (S22).
     pub(in crate::sim) fn restart_without_application(&mut self) -> Result<(), Violation> {
         let state = self.oracle.history.last_state();
-        if state.policy == Policy::FullySynchronous || self.profile.has_roles {
+        if state.policy == Policy::FullySynchronous || self.profile.has_witness {
             return Ok(());
         }
 
@@ -33,8 +33,11 @@ impl World {
         self.heal()?;
         let members = self.members();
         for n in &members {
-            self.oracle.history.verdicts.held_back.insert(*n);
-            self.kill(*n, Death { unsynced: Unsynced::Lost, power: false, down_us: 100 * MS })?;
+            self.oracle.history.verdicts.delayed_nodes.insert(*n);
+            self.kill(
+                *n,
+                Crash { unsynced: Unsynced::Lost, is_power_loss: false, down_us: 100 * MS },
+            )?;
             self.run_until(self.time + START_US)?;
 
             let has_passed = self.change_required_data(*n)?;
@@ -43,7 +46,7 @@ impl World {
             })?;
         }
 
-        self.oracle.history.verdicts.held_back.clear();
+        self.oracle.history.verdicts.delayed_nodes.clear();
         self.run_until(self.time + START_US)
     }
 

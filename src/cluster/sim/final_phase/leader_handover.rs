@@ -12,28 +12,28 @@ use quorate_model::base::ids::Revision;
 /// The time after which a lasting failure makes an application stuck.
 const STUCK_US: u64 = 30_000 * MS;
 /// No rule waits for longer than this until it moves the leadership.
-const REST_US: u64 = 2 * LEADER_PROVEN_MS * MS;
+const STABLE_US: u64 = 2 * LEADER_PROVEN_MS * MS;
 const STEP_US: u64 = 2_000 * MS;
 
 /// The bits of the two entries, and of everything else.
-const OUT: u8 = 0b111;
+const ALL_FAILED: u8 = 0b111;
 
 /// The required application of one member.
 struct Driver {
     node: usize,
-    /// The entries that it cannot apply. With `OUT`, it hangs or keeps crashing.
+    /// The entries that it cannot apply. With `ALL_FAILED`, it hangs or keeps crashing.
     backlog: u8,
     /// True if it does nothing, and reports success, while its member follows.
     idles: bool,
-    troubled_since: Option<u64>,
+    failing_since: Option<u64>,
     reported: Option<ApplicationReport>,
 }
 
 impl Driver {
     fn report(&mut self, now: u64, leads: bool) -> ApplicationReport {
         let backlog = if self.idles && !leads { 0 } else { self.backlog };
-        self.troubled_since = (backlog != 0).then(|| self.troubled_since.unwrap_or(now));
-        let fitness = match self.troubled_since {
+        self.failing_since = (backlog != 0).then(|| self.failing_since.unwrap_or(now));
+        let fitness = match self.failing_since {
             None => Fitness::Fit(Some(Revision(1))),
             Some(since) if now - since < STUCK_US => Fitness::Unfit,
             Some(_) => Fitness::Stuck(Revision(1)),
@@ -49,28 +49,34 @@ impl Driver {
         let unapplied =
             [1, 2].into_iter().filter(|entry| backlog & entry != 0).map(failed).collect();
         let name = "dataplane".to_owned();
-        ApplicationReport { name, fitness, unapplied, is_out: backlog == OUT, ..Default::default() }
+        ApplicationReport {
+            name,
+            fitness,
+            unapplied,
+            is_out: backlog == ALL_FAILED,
+            ..Default::default()
+        }
     }
 }
 
 impl World {
     /// Checks that the leadership comes to rest (V27), and that no voter would then do better (V28).
-    pub(in crate::sim) fn outlast_device_faults(&mut self) -> Result<(), Violation> {
+    pub(in crate::sim) fn check_handovers_end(&mut self) -> Result<(), Violation> {
         if self.has_disaster() {
             return Ok(());
         }
 
         let mut drivers = Vec::new();
         for node in self.members() {
-            let backlog = [0, 1, 1, 2, 3, OUT, OUT][self.chance.index_below(7)];
-            let idles = self.chance.below(2) == 0;
-            drivers.push(Driver { node, backlog, idles, troubled_since: None, reported: None });
+            let backlog = [0, 1, 1, 2, 3, ALL_FAILED, ALL_FAILED][self.rng.index_below(7)];
+            let idles = self.rng.below(2) == 0;
+            drivers.push(Driver { node, backlog, idles, failing_since: None, reported: None });
         }
 
         // A voter may get a second try after another one has done better.
         let (mut leader, mut moved_at, mut moves_left) = (None, self.time, 2 * drivers.len() + 1);
-        while self.time - moved_at < REST_US {
-            let present = drivers.iter().position(|it| self.nodes[it.node].decides());
+        while self.time - moved_at < STABLE_US {
+            let present = drivers.iter().position(|it| self.nodes[it.node].is_active_leader());
             if present.is_some() && present != leader {
                 ensure("V27", moves_left > 0, || "the leadership keeps moving".to_owned())?;
                 (leader, moved_at, moves_left) = (present, self.time, moves_left - 1);
@@ -89,7 +95,7 @@ impl World {
             self.run_until(self.time + STEP_US)?;
         }
 
-        let backlog = leader.map_or(OUT, |at| drivers[at].backlog);
+        let backlog = leader.map_or(ALL_FAILED, |at| drivers[at].backlog);
         let better = drivers.iter().find(|it| it.backlog != backlog && it.backlog & !backlog == 0);
         ensure("V28", better.is_none(), || {
             format!("{:?} lacks less than the leader", better.map(|it| it.node))

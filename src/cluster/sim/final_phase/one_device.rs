@@ -3,10 +3,10 @@
 
 use crate::agent::event::{Answer, Client, ReplyTo, SessionEvent};
 use crate::limits::PREFERENCE_FIT_MS;
-use crate::sim::PROBE_US;
+use crate::sim::PROBE_WAIT_US;
 use crate::sim::checks::oracle::{Fate, Violation, ensure};
-use crate::sim::environment::node::{Death, NodeInput};
-use crate::sim::model::{SPOTS, Spot};
+use crate::sim::environment::node::{Crash, NodeInput};
+use crate::sim::model::{EditTarget, TARGETS};
 use crate::sim::workload::applications::ApplicationMix;
 use crate::sim::world::{MS, World};
 use crate::storage::simulated_disk::Unsynced;
@@ -25,15 +25,15 @@ const ROUNDS: usize = 8;
 #[derive(Default)]
 pub(in crate::sim) struct OneDevice {
     pub(in crate::sim) has_begun: bool,
-    pub(in crate::sim) preferred: Option<usize>,
+    pub(in crate::sim) preferred_leader: Option<usize>,
     /// The member whose budget a single long value can exhaust.
-    pub(in crate::sim) small: Option<usize>,
+    pub(in crate::sim) small_member: Option<usize>,
     open_requests: BTreeMap<ReplyTo, Option<Answer>>,
 }
 
 impl OneDevice {
     /// Keeps an answer. Returns false if it belongs to another request.
-    pub(in crate::sim) fn answered(&mut self, reply: ReplyTo, answer: &Answer) -> bool {
+    pub(in crate::sim) fn store_answer(&mut self, reply: ReplyTo, answer: &Answer) -> bool {
         self.open_requests.get_mut(&reply).map(|slot| *slot = Some(answer.clone())).is_some()
     }
 
@@ -45,13 +45,13 @@ impl OneDevice {
 
 impl World {
     pub(in crate::sim) fn is_one_device(&self) -> bool {
-        let habits = &self.profile;
+        let profile = &self.profile;
         self.seed % 11 == 4
             && self.members().len() > 2
-            && !(habits.has_roles
-                || habits.has_views
-                || habits.is_wired
-                || habits.cast != ApplicationMix::Nobody)
+            && !(profile.has_witness
+                || profile.has_views
+                || profile.has_managed_links
+                || profile.app_mix != ApplicationMix::Absent)
             && !self.has_disaster()
             && !self.has_upgrade()
     }
@@ -59,27 +59,27 @@ impl World {
     pub(in crate::sim) fn work_as_one_device(&mut self) -> Result<(), Violation> {
         self.heal()?;
         let preferred = self.any_node();
-        (self.device.has_begun, self.device.preferred) = (true, Some(preferred));
-        self.members().into_iter().try_for_each(|n| self.crash_and_return(n))?;
+        (self.device.has_begun, self.device.preferred_leader) = (true, Some(preferred));
+        self.members().into_iter().try_for_each(|n| self.crash_and_recover(n))?;
         if self.oracle.history.last_state().candidate.is_some() {
             let (n, session) = self.connect_anywhere()?;
-            self.demand(n, session, Request::DiscardChanges)?;
+            self.request_ok(n, session, Request::DiscardChanges)?;
         }
 
         let mut staged = BTreeMap::new();
         for round in 0..ROUNDS {
-            let is_locked = staged.is_empty() && self.chance.below(3) == 0;
+            let is_locked = staged.is_empty() && self.rng.below(3) == 0;
             let (n, session) = self.connect_anywhere()?;
             if is_locked {
-                self.demand(n, session, Request::Lock { target: Datastore::Candidate })?;
+                self.request_ok(n, session, Request::Lock { target: Datastore::Candidate })?;
             }
-            let (spot, value) =
-                (self.model.spot(self.chance.index_below(SPOTS)), format!("shared-{round}"));
+            let (edit_target, value) =
+                (self.model.target_at(self.rng.index_below(TARGETS)), format!("shared-{round}"));
             self.oracle
                 .fates
                 .insert(value.clone(), if is_locked { Fate::Never } else { Fate::Maybe });
-            let edit = self.model.set(spot, &value);
-            self.demand(
+            let edit = self.model.set(edit_target, &value);
+            self.request_ok(
                 n,
                 session,
                 Request::EditConfig {
@@ -88,12 +88,12 @@ impl World {
                     edit,
                 },
             )?;
-            staged.extend((!is_locked).then_some((spot, value)));
-            match self.chance.below(3) {
-                0 => self.crash_and_return(n)?,
+            staged.extend((!is_locked).then_some((edit_target, value)));
+            match self.rng.below(3) {
+                0 => self.crash_and_recover(n)?,
                 _ => drop(self.manager_request(n, SessionEvent::Ended(session))?),
             }
-            if self.chance.below(2) == 0 {
+            if self.rng.below(2) == 0 {
                 self.commit_anywhere(&std::mem::take(&mut staged))?;
             }
             let has_changes = self.oracle.history.last_state().candidate.is_some();
@@ -102,7 +102,7 @@ impl World {
             })?;
         }
         self.run_until(self.time + (PREFERENCE_FIT_MS + 6_000) * MS)?;
-        ensure("V15", self.nodes[preferred].decides(), || {
+        ensure("V15", self.nodes[preferred].is_active_leader(), || {
             format!("the preferred voter {preferred} does not lead")
         })?;
         self.converge()
@@ -110,26 +110,28 @@ impl World {
 
     /// Lets a manager edit on top of its confirmed commit and cancel it, while another member restarts.
     /// Then it commits again, or another manager does.
-    pub(in crate::sim) fn edit_beyond_a_rollback(&mut self) -> Result<(), Violation> {
+    pub(in crate::sim) fn edit_across_rollback(&mut self) -> Result<(), Violation> {
         for author_commits in [true, false] {
             let (n, author) = self.connect_anywhere()?;
-            self.demand(n, author, Request::DiscardChanges)?;
+            self.request_ok(n, author, Request::DiscardChanges)?;
 
             let tried = self.stage_shared((n, author), 0, format!("tried-{author_commits}"))?;
             let confirmed = Some(Confirmed { timeout_s: 600, persist: None });
-            self.demand(n, author, Request::Commit(Commit { confirmed, persist_id: None }))?;
+            self.request_ok(n, author, Request::Commit(Commit { confirmed, persist_id: None }))?;
             let later = self.stage_shared((n, author), 1, format!("later-{author_commits}"))?;
-            self.demand(n, author, Request::CancelCommit { persist_id: None })?;
+            self.request_ok(n, author, Request::CancelCommit { persist_id: None })?;
 
             let other = self.any_node();
             if other != n {
-                self.crash_and_return(other)?;
+                self.crash_and_recover(other)?;
             }
 
             let (at, session) = if author_commits { (n, author) } else { self.connect_anywhere()? };
-            self.demand(at, session, Request::Commit(Commit::default()))?;
+            self.request_ok(at, session, Request::Commit(Commit::default()))?;
             let values = self.model.values(&self.oracle.history.last_state().running.shared);
-            let has = |(spot, value): &(Spot, String)| values.get(spot) == Some(value);
+            let has = |(edit_target, value): &(EditTarget, String)| {
+                values.get(edit_target) == Some(value)
+            };
             ensure("S34", has(&later) && has(&tried) == author_commits, || {
                 format!("the commit after the rollback of {tried:?} has led to {values:?}")
             })?;
@@ -142,34 +144,35 @@ impl World {
         (n, session): (usize, SessionKey),
         place: usize,
         value: String,
-    ) -> Result<(Spot, String), Violation> {
-        let spot = self.model.spot(place);
-        let edit = self.model.set(spot, &value);
+    ) -> Result<(EditTarget, String), Violation> {
+        let edit_target = self.model.target_at(place);
+        let edit = self.model.set(edit_target, &value);
         self.oracle.fates.insert(value.clone(), Fate::Maybe);
 
         let (target, test_option) = (Datastore::Candidate, TestOption::Unstated);
-        self.demand(n, session, Request::EditConfig { target, test_option, edit })?;
-        Ok((spot, value))
+        self.request_ok(n, session, Request::EditConfig { target, test_option, edit })?;
+        Ok((edit_target, value))
     }
 
-    fn commit_anywhere(&mut self, staged: &BTreeMap<Spot, String>) -> Result<(), Violation> {
+    fn commit_anywhere(&mut self, staged: &BTreeMap<EditTarget, String>) -> Result<(), Violation> {
         let (n, session) = self.connect_anywhere()?;
-        self.demand(n, session, Request::Commit(Commit { confirmed: None, persist_id: None }))?;
+        self.request_ok(n, session, Request::Commit(Commit { confirmed: None, persist_id: None }))?;
         self.manager_request(n, SessionEvent::Ended(session))?;
         let values = self.model.values(&self.oracle.history.last_state().running.shared);
-        let lost = staged.iter().find(|(spot, value)| values.get(spot) != Some(value));
+        let lost =
+            staged.iter().find(|(edit_target, value)| values.get(edit_target) != Some(value));
         ensure("S34", lost.is_none(), || format!("the commit at {n} lacks {lost:?}"))
     }
 
     pub(in crate::sim) fn any_node(&mut self) -> usize {
         let members = self.members();
-        members[self.chance.index_below(members.len())]
+        members[self.rng.index_below(members.len())]
     }
 
-    pub(in crate::sim) fn crash_and_return(&mut self, n: usize) -> Result<(), Violation> {
-        self.kill(n, Death { unsynced: Unsynced::Lost, power: false, down_us: 100 * MS })?;
+    pub(in crate::sim) fn crash_and_recover(&mut self, n: usize) -> Result<(), Violation> {
+        self.kill(n, Crash { unsynced: Unsynced::Lost, is_power_loss: false, down_us: 100 * MS })?;
         self.run_until(self.time + 1_500 * MS)?;
-        self.come_to_rest()
+        self.quiesce()
     }
 
     pub(in crate::sim) fn connect_anywhere(&mut self) -> Result<(usize, SessionKey), Violation> {
@@ -198,7 +201,7 @@ impl World {
     }
 
     /// Sends a request that must succeed.
-    pub(in crate::sim) fn demand(
+    pub(in crate::sim) fn request_ok(
         &mut self,
         n: usize,
         session: SessionKey,
@@ -238,7 +241,7 @@ impl World {
         self.next_reply += 1;
         let reply = ReplyTo(self.next_reply);
         self.device.open_requests.insert(reply, None);
-        self.give(n, NodeInput::Request(reply, event));
+        self.feed_input(n, NodeInput::Request(reply, event));
         reply
     }
 
@@ -248,7 +251,7 @@ impl World {
         event: SessionEvent,
     ) -> Result<Answer, Violation> {
         let reply = self.send_manager_request(n, event);
-        let end = self.time + PROBE_US;
+        let end = self.time + PROBE_WAIT_US;
         loop {
             if let Some(answer) = self.device.take_answer(reply) {
                 return Ok(answer);

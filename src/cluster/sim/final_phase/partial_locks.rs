@@ -4,7 +4,7 @@
 use crate::agent::event::{Answer, SessionEvent};
 use crate::sim::checks::oracle::{Fate, Violation, ensure};
 use crate::sim::environment::engine::LINEAGE;
-use crate::sim::model::{SPOTS, Spot};
+use crate::sim::model::{EditTarget, TARGETS};
 use crate::sim::world::World;
 use quorate_model::base::ids::{Revision, SessionKey};
 use quorate_model::datastore::conditions::{ChangeConditions, digest_at};
@@ -23,15 +23,15 @@ const MANAGERS: usize = 3;
 type Manager = (usize, SessionKey);
 
 /// The managers, and the locks that they must have.
-struct Expected {
+struct ExpectedLocks {
     managers: Vec<Manager>,
     /// The owner and the place of each lock. It has no place after its owner has deleted that.
-    locks: BTreeMap<u32, (SessionKey, Option<Spot>)>,
+    locks: BTreeMap<u32, (SessionKey, Option<EditTarget>)>,
 }
 
-impl Expected {
-    fn blocks(&self, session: SessionKey, spot: Spot) -> bool {
-        self.locks.values().any(|(owner, place)| *owner != session && *place == Some(spot))
+impl ExpectedLocks {
+    fn blocks(&self, session: SessionKey, target: EditTarget) -> bool {
+        self.locks.values().any(|(owner, place)| *owner != session && *place == Some(target))
     }
 }
 
@@ -40,28 +40,31 @@ fn tag_of(answer: &Answer) -> Option<ErrorTag> {
 }
 
 impl World {
-    pub(in crate::sim) fn lock_parts(&mut self) -> Result<(), Violation> {
+    pub(in crate::sim) fn run_partial_locks(&mut self) -> Result<(), Violation> {
         let managers = (0..MANAGERS).map(|_| self.connect_anywhere()).collect::<Result<_, _>>()?;
-        let mut expected = Expected { managers, locks: BTreeMap::new() };
+        let mut expected = ExpectedLocks { managers, locks: BTreeMap::new() };
         for step in 0..STEPS {
-            let (at, spot) = (
-                self.chance.index_below(MANAGERS),
-                self.model.spot(self.chance.index_below(SPOTS)),
+            let (at, target) = (
+                self.rng.index_below(MANAGERS),
+                self.model.target_at(self.rng.index_below(TARGETS)),
             );
             let manager = expected.managers[at];
-            match self.chance.below(16) {
-                0..5 => self.lock_spot(&mut expected, manager, spot)?,
-                5..12 => {
-                    self.write_spot(&mut expected, manager, spot, Some(format!("partial-{step}")))?
-                }
-                12 => self.write_spot(&mut expected, manager, spot, None)?,
+            match self.rng.below(16) {
+                0..5 => self.lock_target(&mut expected, manager, target)?,
+                5..12 => self.write_target(
+                    &mut expected,
+                    manager,
+                    target,
+                    Some(format!("partial-{step}")),
+                )?,
+                12 => self.write_target(&mut expected, manager, target, None)?,
                 13 => self.unlock_any(&mut expected, manager)?,
                 14 => {
                     self.manager_request(manager.0, SessionEvent::Ended(manager.1))?;
                     expected.managers[at] = self.connect_anywhere()?;
                 }
                 _ => {
-                    self.crash_and_return(manager.0)?;
+                    self.crash_and_recover(manager.0)?;
                     for lost in expected.managers.iter_mut().filter(|it| it.0 == manager.0) {
                         *lost = self.connect_anywhere()?;
                     }
@@ -78,26 +81,26 @@ impl World {
         self.converge()
     }
 
-    fn exists_now(&self, spot: Spot) -> bool {
-        self.model.values(&self.oracle.history.last_state().running.shared).contains_key(&spot)
+    fn exists_now(&self, target: EditTarget) -> bool {
+        self.model.values(&self.oracle.history.last_state().running.shared).contains_key(&target)
     }
 
-    fn lock_spot(
+    fn lock_target(
         &mut self,
-        expected: &mut Expected,
+        expected: &mut ExpectedLocks,
         manager: Manager,
-        spot: Spot,
+        target: EditTarget,
     ) -> Result<(), Violation> {
         let running = &self.oracle.history.last_state().running.shared;
         let removal = quorate_model::datastore::apply::apply_edit(
             &self.model.schema,
             running,
-            &self.model.remove(spot),
+            &self.model.remove(target),
         );
         let nodes: Vec<KeyPath> =
             removal.map(|it| it.footprint).unwrap_or_default().roots().collect();
-        let wanted = match self.exists_now(spot) {
-            true => expected.blocks(manager.1, spot).then_some(ErrorTag::LockDenied),
+        let wanted = match self.exists_now(target) {
+            true => expected.blocks(manager.1, target).then_some(ErrorTag::LockDenied),
             false => Some(ErrorTag::OperationFailed),
         };
         let answer = self.request_at(
@@ -109,15 +112,19 @@ impl World {
             expected.locks.extend(
                 output
                     .iter()
-                    .filter_map(|(_, id)| Some((id.parse().ok()?, (manager.1, Some(spot))))),
+                    .filter_map(|(_, id)| Some((id.parse().ok()?, (manager.1, Some(target))))),
             );
         }
         ensure("S42", tag_of(&answer) == wanted, || {
-            format!("the lock on {spot:?} at {}: {answer:?}", manager.0)
+            format!("the lock on {target:?} at {}: {answer:?}", manager.0)
         })
     }
 
-    fn unlock_any(&mut self, expected: &mut Expected, manager: Manager) -> Result<(), Violation> {
+    fn unlock_any(
+        &mut self,
+        expected: &mut ExpectedLocks,
+        manager: Manager,
+    ) -> Result<(), Violation> {
         let Some((&id, &(owner, _))) = expected.locks.iter().next() else { return Ok(()) };
         let answer = self.request_at(
             manager,
@@ -131,17 +138,15 @@ impl World {
     }
 
     /// Sets or removes a value. Some of the edits depend on the id or the content of the root, rightly or not.
-    fn write_spot(
+    fn write_target(
         &mut self,
-        expected: &mut Expected,
+        expected: &mut ExpectedLocks,
         manager: Manager,
-        spot: Spot,
+        target: EditTarget,
         value: Option<String>,
     ) -> Result<(), Violation> {
-        let (changed, kind) = (
-            self.oracle.history.last_state().etag_revisions.revision_of(None),
-            self.chance.below(4),
-        );
+        let (changed, kind) =
+            (self.oracle.history.last_state().etag_revisions.revision_of(None), self.rng.below(4));
         let is_stale = kind == 0 && changed > Revision(0);
         let etag = Etag::new(Revision(changed.0 - u64::from(is_stale)), LINEAGE.0);
         let mut conditions = ChangeConditions::default();
@@ -157,18 +162,21 @@ impl World {
             };
             conditions.contents.push((root, digest));
         }
-        let is_locked = expected.blocks(manager.1, spot);
+        let is_locked = expected.blocks(manager.1, target);
         let (rule, wanted) = match is_stale {
             true => ("S43", Some(ErrorTag::OperationFailed)),
             false => ("S42", is_locked.then_some(ErrorTag::InUse)),
         };
         let edit = value
             .as_ref()
-            .map_or_else(|| self.model.remove(spot), |value| self.model.set(spot, value));
+            .map_or_else(|| self.model.remove(target), |value| self.model.set(target, value));
         if value.is_none() && wanted.is_none() {
-            expected.locks.values_mut().for_each(|(_, place)| _ = place.take_if(|it| *it == spot));
+            expected
+                .locks
+                .values_mut()
+                .for_each(|(_, place)| _ = place.take_if(|it| *it == target));
         }
-        let must_change = wanted.is_none() && (value.is_some() || self.exists_now(spot));
+        let must_change = wanted.is_none() && (value.is_some() || self.exists_now(target));
         self.oracle.fates.extend(value.map(|it| (it, Fate::Maybe)));
         let request = Request::EditConfig {
             target: Datastore::Running,
@@ -177,12 +185,12 @@ impl World {
         };
         let answer = self.request_at(manager, request, conditions)?;
         ensure(rule, tag_of(&answer) == wanted, || {
-            format!("the edit of {spot:?} at {}: {answer:?}", manager.0)
+            format!("the edit of {target:?} at {}: {answer:?}", manager.0)
         })?;
         let has_new_id =
             self.oracle.history.last_state().etag_revisions.revision_of(None) > changed;
         ensure("S43", has_new_id == must_change, || {
-            format!("the id of the root is wrong after the edit of {spot:?}")
+            format!("the id of the root is wrong after the edit of {target:?}")
         })
     }
 }

@@ -6,7 +6,7 @@ use crate::agent::sharing::{ShareAnswer, ShareRequest};
 use crate::limits::{COPY_RETRY_MS, IDLE_REPEAT_MS};
 use crate::replication::message::shared::{CopyName, RelayedReply, RelayedRequest, Serial};
 use crate::sim::checks::oracle::{Violation, ensure};
-use crate::sim::environment::node::{Death, NodeInput};
+use crate::sim::environment::node::{Crash, NodeInput};
 use crate::sim::world::{MS, World};
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::base::cluster::member_report::ReportedAlarm;
@@ -18,19 +18,19 @@ use std::sync::Arc;
 const APPLICATION: &str = "leases";
 const ROUNDS: u8 = 24;
 /// The messages in a thousand that go astray.
-pub(in crate::sim) const STRAY: u64 = 250;
+pub(in crate::sim) const STRAY_RATE: u64 = 250;
 
 /// The open requests of the nodes to their agents, and what they have led to.
 #[derive(Default)]
 pub(in crate::sim) struct SimSharing {
-    open: BTreeMap<ReplyTo, Purpose>,
+    open_requests: BTreeMap<ReplyTo, RequestPurpose>,
     /// The messages of the relayed requests that a member has carried out, or that were refused for certain.
-    ended: BTreeSet<Vec<u8>>,
+    ended_relays: BTreeSet<Vec<u8>>,
     /// The version of the last push.
-    pushed: Option<(CopyName, Serial)>,
+    last_push: Option<(CopyName, Serial)>,
 }
 
-pub(in crate::sim) enum Purpose {
+pub(in crate::sim) enum RequestPurpose {
     Take,
     Relay(Vec<u8>),
     /// A push of this round, until it is confirmed.
@@ -41,41 +41,41 @@ pub(in crate::sim) enum Purpose {
 
 /// Returns the time in which stray messages arrive, and in which each member repeats itself to all
 /// others. An idle member does that for one of them in each period.
-pub(in crate::sim) fn settle_us(members: &[usize]) -> u64 {
+pub(in crate::sim) fn propagation_us(members: &[usize]) -> u64 {
     let periods = u64::try_from(members.len().max(3)).expect("a cluster is small");
     periods * IDLE_REPEAT_MS * MS
 }
 
 impl World {
-    pub(in crate::sim) fn share(&mut self) -> Result<(), Violation> {
+    pub(in crate::sim) fn run_sharing(&mut self) -> Result<(), Violation> {
         let members: Vec<usize> =
             self.members().into_iter().filter(|n| self.is_member(*n)).collect();
         self.share_reports(&members)?;
         self.relay_requests(&members)?;
         self.replicate_state(&members)?;
-        self.get_stuck(&members)?;
-        self.miss_validator(&members)
+        self.run_stuck_application(&members)?;
+        self.run_absent_validator(&members)
     }
 
     pub(in crate::sim) fn request_sharing(
         &mut self,
         n: usize,
         request: ShareRequest,
-        purpose: Option<Purpose>,
+        purpose: Option<RequestPurpose>,
     ) {
         self.next_reply += 1;
         let reply = ReplyTo(self.next_reply);
-        self.sharing.open.extend(purpose.map(|purpose| (reply, purpose)));
-        self.give(n, NodeInput::Request(reply, SessionEvent::Share(request)));
+        self.sharing.open_requests.extend(purpose.map(|purpose| (reply, purpose)));
+        self.feed_input(n, NodeInput::Request(reply, SessionEvent::Share(request)));
     }
 
     fn published_cluster(&self, n: usize) -> Option<Arc<ClusterView>> {
-        Some(Arc::clone(&self.nodes[n].life.as_ref()?.published.as_ref()?.view.cluster))
+        Some(Arc::clone(&self.nodes[n].process.as_ref()?.published.as_ref()?.view.cluster))
     }
 
     /// Checks that each member gets the last report of each other one (V20).
     fn share_reports(&mut self, members: &[usize]) -> Result<(), Violation> {
-        self.network.weather.stray = STRAY;
+        self.network.quality.stray = STRAY_RATE;
         for round in 0..=ROUNDS {
             for n in members {
                 let alarm = ReportedAlarm { cause: round.to_string(), ..ReportedAlarm::default() };
@@ -83,8 +83,8 @@ impl World {
             }
             self.run_until(self.time + 5 * MS)?;
         }
-        self.network.weather.clear();
-        self.run_until(self.time + settle_us(members))?;
+        self.network.quality.end_losses();
+        self.run_until(self.time + propagation_us(members))?;
         members.iter().try_for_each(|n| {
             let alarms =
                 self.published_cluster(*n).map(|it| it.member_alarms.clone()).unwrap_or_default();
@@ -96,14 +96,14 @@ impl World {
     /// Relays requests between random members. Stray copies of them arrive during the next step.
     fn relay_requests(&mut self, members: &[usize]) -> Result<(), Violation> {
         for n in members {
-            self.request_sharing(*n, ShareRequest::NextRequest, Some(Purpose::Take));
+            self.request_sharing(*n, ShareRequest::NextRequest, Some(RequestPurpose::Take));
         }
-        self.network.weather.stray = STRAY;
+        self.network.quality.stray = STRAY_RATE;
         for round in 0..ROUNDS {
-            let [from, to] = [(); 2].map(|()| members[self.chance.index_below(members.len())]);
+            let [from, to] = [(); 2].map(|()| members[self.rng.index_below(members.len())]);
             let request = RelayedRequest { message: vec![round], ..RelayedRequest::default() };
             let request = ShareRequest::Relay(self.nodes[to].name.as_str().into(), request);
-            self.request_sharing(from, request, Some(Purpose::Relay(vec![round])));
+            self.request_sharing(from, request, Some(RequestPurpose::Relay(vec![round])));
             self.run_until(self.time + 5 * MS)?;
         }
         Ok(())
@@ -112,56 +112,70 @@ impl World {
     /// Checks that all members get the last state of a member, also one that restarts after its death (V21).
     fn replicate_state(&mut self, members: &[usize]) -> Result<(), Violation> {
         let [writer, restarted, _, ..] = *members else { return Ok(()) };
-        self.network.weather.stray = STRAY;
+        self.network.quality.stray = STRAY_RATE;
         for round in 0..ROUNDS {
             let request = ShareRequest::Push(APPLICATION.into(), vec![round]);
-            self.request_sharing(writer, request, Some(Purpose::Push(round)));
+            self.request_sharing(writer, request, Some(RequestPurpose::Push(round)));
             self.run_until(self.time + 5 * MS)?;
         }
-        self.network.weather.clear();
-        self.run_until(self.time + COPY_RETRY_MS * MS + settle_us(members))?;
+        self.network.quality.end_losses();
+        self.run_until(self.time + COPY_RETRY_MS * MS + propagation_us(members))?;
 
         // The writer was only taken for dead, and goes on.
         self.end_adopted(restarted, members)?;
         let request = ShareRequest::Push(APPLICATION.into(), vec![ROUNDS]);
-        self.request_sharing(writer, request, Some(Purpose::Push(ROUNDS)));
-        self.run_until(self.time + settle_us(members))?;
+        self.request_sharing(writer, request, Some(RequestPurpose::Push(ROUNDS)));
+        self.run_until(self.time + propagation_us(members))?;
 
         self.nodes[writer].is_gone = true;
         for n in [writer, restarted] {
-            self.kill(n, Death { unsynced: Unsynced::Lost, power: false, down_us: 100 * MS })?;
+            self.kill(
+                n,
+                Crash { unsynced: Unsynced::Lost, is_power_loss: false, down_us: 100 * MS },
+            )?;
         }
-        self.run_until(self.time + settle_us(members))?;
-        let waits =
-            self.sharing.open.values().any(|it| matches!(it, Purpose::Push(_) | Purpose::Adoption));
+        self.run_until(self.time + propagation_us(members))?;
+        let waits = self
+            .sharing
+            .open_requests
+            .values()
+            .any(|it| matches!(it, RequestPurpose::Push(_) | RequestPurpose::Adoption));
         ensure("V2", !waits, || "a push has no outcome".to_owned())?;
         members.iter().filter(|n| **n != writer).try_for_each(|n| {
-            ensure("V21", self.holds(*n, ROUNDS), || format!("{n} lacks the last state"))
+            ensure("V21", self.shows_round(*n, ROUNDS), || format!("{n} lacks the last state"))
         })
     }
 
     /// Lets a node declare the last version adopted, and checks that it ends on all members (V23).
     fn end_adopted(&mut self, adopter: usize, members: &[usize]) -> Result<(), Violation> {
-        let (name, serial) = self.sharing.pushed.clone().expect("a push");
-        self.request_sharing(adopter, ShareRequest::Adopted(name, serial), Some(Purpose::Adoption));
-        self.run_until(self.time + settle_us(members))?;
+        let (name, serial) = self.sharing.last_push.clone().expect("a push");
+        self.request_sharing(
+            adopter,
+            ShareRequest::Adopted(name, serial),
+            Some(RequestPurpose::Adoption),
+        );
+        self.run_until(self.time + propagation_us(members))?;
         members.iter().try_for_each(|n| {
-            ensure("V23", !self.holds(*n, 0), || format!("{n} still shows state that was adopted"))
+            ensure("V23", !self.shows_round(*n, 0), || {
+                format!("{n} still shows state that was adopted")
+            })
         })
     }
 
     /// Returns whether readers of a node see the state of this round, or of a later one.
-    fn holds(&self, n: usize, round: u8) -> bool {
-        let shown = self.nodes[n].life.as_ref().and_then(|life| life.published.as_ref());
+    fn shows_round(&self, n: usize, round: u8) -> bool {
+        let shown = self.nodes[n].process.as_ref().and_then(|process| process.published.as_ref());
         shown.is_some_and(|it| {
             it.view.copies.values().any(|copy| copy.bytes.first() >= Some(&round))
         })
     }
 
-    fn majority_holds(&self, round: u8) -> bool {
+    fn majority_shows(&self, round: u8) -> bool {
         let voters = self.oracle.history.last_electorate().voters.clone();
-        let holders =
-            voters.iter().filter_map(|it| self.node_of(*it)).filter(|n| self.holds(*n, round));
+        let holders = voters
+            .iter()
+            .filter_map(|it| self.node_of(*it))
+            .filter(|n| self.shows_round(*n, round));
         holders.count() > voters.len() / 2
     }
 
@@ -172,33 +186,38 @@ impl World {
         reply: ReplyTo,
         answer: &Answer,
     ) -> Result<bool, Violation> {
-        let Some(purpose) = self.sharing.open.remove(&reply) else { return Ok(false) };
-        let property =
-            if let Purpose::Push(_) | Purpose::Adoption = purpose { "S41" } else { "S40" };
+        let Some(purpose) = self.sharing.open_requests.remove(&reply) else { return Ok(false) };
+        let property = if let RequestPurpose::Push(_) | RequestPurpose::Adoption = purpose {
+            "S41"
+        } else {
+            "S40"
+        };
         let is_right = match (purpose, answer) {
-            (Purpose::Take, Answer::Shared(ShareAnswer::Relayed(asker, request))) => {
+            (RequestPurpose::Take, Answer::Shared(ShareAnswer::Relayed(asker, request))) => {
                 let message =
                     RelayedReply::Message { bytes: request.message.clone(), is_error: false };
                 self.request_sharing(n, ShareRequest::Reply(*asker, message), None);
-                self.request_sharing(n, ShareRequest::NextRequest, Some(Purpose::Take));
-                self.sharing.ended.insert(request.message.clone())
+                self.request_sharing(n, ShareRequest::NextRequest, Some(RequestPurpose::Take));
+                self.sharing.ended_relays.insert(request.message.clone())
             }
-            (Purpose::Relay(sent), Answer::Shared(ShareAnswer::Replied { bytes, .. })) => {
+            (RequestPurpose::Relay(sent), Answer::Shared(ShareAnswer::Replied { bytes, .. })) => {
                 sent == *bytes
             }
-            (Purpose::Relay(sent), Answer::Errors(errors)) => {
-                errors[0].is(AppTag::OutcomeUnknown) || self.sharing.ended.insert(sent)
+            (RequestPurpose::Relay(sent), Answer::Errors(errors)) => {
+                errors[0].is(AppTag::OutcomeUnknown) || self.sharing.ended_relays.insert(sent)
             }
-            (Purpose::Push(round), Answer::Shared(ShareAnswer::Pushed(serial))) => {
-                self.sharing.pushed =
+            (RequestPurpose::Push(round), Answer::Shared(ShareAnswer::Pushed(serial))) => {
+                self.sharing.last_push =
                     Some(((self.nodes[n].incarnation, APPLICATION.into()), *serial));
                 let request = ShareRequest::Confirm(APPLICATION.into(), *serial);
-                self.request_sharing(n, request, Some(Purpose::Push(round)));
+                self.request_sharing(n, request, Some(RequestPurpose::Push(round)));
                 true
             }
-            (Purpose::Adoption, Answer::Ok) => !self.majority_holds(0),
-            (Purpose::Push(round), Answer::Ok) => self.majority_holds(round),
-            (Purpose::Push(_), Answer::Errors(errors)) => errors[0].is(AppTag::OutcomeUnknown),
+            (RequestPurpose::Adoption, Answer::Ok) => !self.majority_shows(0),
+            (RequestPurpose::Push(round), Answer::Ok) => self.majority_shows(round),
+            (RequestPurpose::Push(_), Answer::Errors(errors)) => {
+                errors[0].is(AppTag::OutcomeUnknown)
+            }
             _ => false,
         };
         ensure(property, is_right, || format!("{n} gets {answer:?}")).map(|()| true)

@@ -1,6 +1,6 @@
 //! The end of runs with seeds: the required application of the leader is stuck (PROTOCOL E5, L18).
 
-use super::sharing::{STRAY, settle_us};
+use super::sharing::{STRAY_RATE, propagation_us};
 use crate::agent::sharing::ShareRequest;
 use crate::replication::state::history_marks::unchecked;
 use crate::sim::checks::oracle::{Fate, Violation, ensure};
@@ -16,10 +16,13 @@ const UNAPPLIED: Revision = Revision(12);
 
 impl World {
     /// Checks that the leader stays while no other device is better (S51), and then hands over (V26).
-    pub(in crate::sim) fn get_stuck(&mut self, members: &[usize]) -> Result<(), Violation> {
+    pub(in crate::sim) fn run_stuck_application(
+        &mut self,
+        members: &[usize],
+    ) -> Result<(), Violation> {
         let alive: Vec<usize> =
-            members.iter().copied().filter(|n| self.nodes[*n].life.is_some()).collect();
-        let Some(leader) = alive.iter().copied().find(|n| self.nodes[*n].decides()) else {
+            members.iter().copied().filter(|n| self.nodes[*n].process.is_some()).collect();
+        let Some(leader) = alive.iter().copied().find(|n| self.nodes[*n].is_active_leader()) else {
             return Ok(());
         };
         let others: Vec<usize> = alive.into_iter().filter(|n| *n != leader).collect();
@@ -28,30 +31,33 @@ impl World {
         }
 
         // Stray copies of the better reports must not count after the last one.
-        self.network.weather.stray = STRAY;
+        self.network.quality.stray = STRAY_RATE;
         for applied in [UNAPPLIED, Revision(UNAPPLIED.0 - 1)] {
             self.report_fitness(&others, Fitness::Fit(Some(applied)));
             self.run_until(self.time + 5 * MS)?;
         }
-        self.network.weather.clear();
-        self.run_until(self.time + settle_us(members))?;
+        self.network.quality.end_losses();
+        self.run_until(self.time + propagation_us(members))?;
 
         self.report_fitness(&[leader], Fitness::Stuck(UNAPPLIED));
-        self.run_until(self.time + settle_us(members))?;
-        let stays = self.nodes[leader].decides();
+        self.run_until(self.time + propagation_us(members))?;
+        let stays = self.nodes[leader].is_active_leader();
         ensure("S51", stays, || format!("{leader} hands over to a device that is no better"))?;
 
         self.report_fitness(&others, Fitness::Fit(Some(UNAPPLIED)));
-        self.run_until(self.time + settle_us(members))?;
-        let has_moved = others.iter().any(|n| self.nodes[*n].decides());
+        self.run_until(self.time + propagation_us(members))?;
+        let has_moved = others.iter().any(|n| self.nodes[*n].is_active_leader());
         ensure("V26", has_moved, || format!("{leader} still leads"))
     }
 
     /// Lets one member report a validator that is absent, and checks that the next change names it (S53).
-    pub(in crate::sim) fn miss_validator(&mut self, members: &[usize]) -> Result<(), Violation> {
+    pub(in crate::sim) fn run_absent_validator(
+        &mut self,
+        members: &[usize],
+    ) -> Result<(), Violation> {
         let alive =
-            Vec::from_iter(members.iter().copied().filter(|n| self.nodes[*n].life.is_some()));
-        let has_leader = alive.iter().any(|n| self.nodes[*n].decides());
+            Vec::from_iter(members.iter().copied().filter(|n| self.nodes[*n].process.is_some()));
+        let has_leader = alive.iter().any(|n| self.nodes[*n].is_active_leader());
         let state = self.oracle.history.last_state();
         let is_blocked =
             state.policy == Policy::FullySynchronous && alive.len() < state.members.len();
@@ -59,21 +65,21 @@ impl World {
             return Ok(());
         }
 
-        let [reporter, origin] = [(); 2].map(|()| alive[self.chance.index_below(alive.len())]);
+        let [reporter, origin] = [(); 2].map(|()| alive[self.rng.index_below(alive.len())]);
         let report = ApplicationReport {
             name: "guard".into(),
             checks: vec!["/".into()],
             ..Default::default()
         };
         self.request_sharing(reporter, ShareRequest::Applications(vec![report]), None);
-        self.run_until(self.time + settle_us(members))?;
+        self.run_until(self.time + propagation_us(members))?;
 
         let value = "unchecked".to_owned();
-        let edit = self.model.set(self.model.spot(0), &value);
+        let edit = self.model.set(self.model.target_at(0), &value);
         self.oracle.fates.insert(value, Fate::Maybe);
         let (n, session) = self.connect_at(origin)?;
         let (target, test_option) = (Datastore::Running, TestOption::Unstated);
-        self.demand(n, session, Request::EditConfig { target, test_option, edit })?;
+        self.request_ok(n, session, Request::EditConfig { target, test_option, edit })?;
 
         let line =
             self.oracle.history.last_state().history.back().and_then(|it| it.comment.clone());

@@ -10,7 +10,7 @@ use crate::replication::snapshot::{SnapshotDecoder, SnapshotError};
 use crate::replication::state::State;
 use crate::rules::Rule;
 use crate::sim::checks::oracle::{Violation, ensure};
-use crate::sim::environment::node::{Death, NodeInput};
+use crate::sim::environment::node::{Crash, NodeInput};
 use crate::sim::workload::applications::ApplicationMix;
 use crate::sim::workload::plans::Action;
 use crate::sim::world::{MS, World, WorldEvent, WorldPhase};
@@ -33,11 +33,11 @@ const REBOOT_US: u64 = 1_500 * MS;
 pub(in crate::sim) struct SimModels {
     /// True if its files have the new ones.
     pub(in crate::sim) is_upgraded: bool,
-    note: Option<ModelSwitchRecord>,
+    record: Option<ModelSwitchRecord>,
     /// True if the operator has accepted a loss.
     may_lose: bool,
     /// True if its agent ends for a start with other models.
-    pub(in crate::sim) resumes: bool,
+    pub(in crate::sim) is_switching: bool,
     /// The memory of a card between its two agents.
     pub(in crate::sim) kept: KeptAcrossSwitch,
 }
@@ -45,7 +45,7 @@ pub(in crate::sim) struct SimModels {
 /// A dry run in progress.
 pub(in crate::sim) struct SimDryRun {
     node: usize,
-    life: u64,
+    process: u64,
     result: DryRunResult,
 }
 
@@ -62,25 +62,27 @@ impl World {
     pub(in crate::sim) fn begin_dry_run(&mut self, n: usize, state: &State) {
         let loss = self.would_lose(state).then(|| "/m:c".to_owned());
         let result = DryRunResult { loss, change_bytes: 0 };
-        let takes = self.chance.below(100 * MS);
-        self.for_life(n, takes, |node, life| WorldEvent::DryRun(SimDryRun { node, life, result }));
+        let takes = self.rng.below(100 * MS);
+        self.for_process(n, takes, |node, process| {
+            WorldEvent::DryRun(SimDryRun { node, process, result })
+        });
     }
 
     pub(in crate::sim) fn end_dry_run(&mut self, run: SimDryRun) -> Result<(), Violation> {
-        if self.lives(run.node, run.life) {
-            self.give(run.node, NodeInput::DryRun(run.result));
+        if self.is_running(run.node, run.process) {
+            self.feed_input(run.node, NodeInput::DryRun(run.result));
         }
         Ok(())
     }
 
     pub(in crate::sim) fn has_upgrade(&self) -> bool {
-        let habits = &self.profile;
+        let profile = &self.profile;
         self.seed % 7 == 3
             && self.founders > 2
-            && !(habits.has_roles
-                || habits.has_views
-                || habits.is_wired
-                || habits.cast != ApplicationMix::Nobody)
+            && !(profile.has_witness
+                || profile.has_views
+                || profile.has_managed_links
+                || profile.app_mix != ApplicationMix::Absent)
             && !self.has_disaster()
             && !self.has_seeds()
     }
@@ -89,7 +91,7 @@ impl World {
     pub(in crate::sim) fn schema_of(&self, n: usize) -> &Arc<Schema> {
         let next = &self.model.next_schema;
         let is_next =
-            self.nodes[n].models.note.is_some_and(|it| it.models.schema_id == next.schema_id);
+            self.nodes[n].models.record.is_some_and(|it| it.models.schema_id == next.schema_id);
         if is_next { next } else { &self.model.schema }
     }
 
@@ -99,7 +101,11 @@ impl World {
     }
 
     /// Decodes the state from a snapshot, as a node does.
-    pub(in crate::sim) fn state_of(&self, n: usize, bytes: &[u8]) -> Result<State, SnapshotError> {
+    pub(in crate::sim) fn decode_state(
+        &self,
+        n: usize,
+        bytes: &[u8],
+    ) -> Result<State, SnapshotError> {
         let earlier = self.schema_of(n).earlier_models();
         let mut decoder =
             SnapshotDecoder::new(self.schema_of(n), &earlier).with_spill(spill_config_of(n));
@@ -108,7 +114,7 @@ impl World {
     }
 
     pub(in crate::sim) fn model_parameters(&self, n: usize) -> ModelParameters {
-        let SimModels { is_upgraded, note, .. } = self.nodes[n].models;
+        let SimModels { is_upgraded, record, .. } = self.nodes[n].models;
         let schema_id =
             if is_upgraded { &self.model.next_schema } else { &self.model.schema }.schema_id;
         let offer = (schema_id != self.schema_of(n).schema_id).then(|| ModelOffer {
@@ -119,7 +125,7 @@ impl World {
         let kept = self.nodes[n].models.kept.clone();
         ModelParameters {
             offer,
-            switch_record: note,
+            switch_record: record,
             carried_over: kept,
             ..ModelParameters::default()
         }
@@ -132,59 +138,59 @@ impl World {
         state: &State,
         log: &RecoveredLog,
     ) -> Option<Conversion> {
-        let schema = self.nodes[n].models.note.map(|_| self.schema_of(n))?;
+        let schema = self.nodes[n].models.record.map(|_| self.schema_of(n))?;
         let last = replay(state.clone(), &log.entries, schema).ok()?;
         Some(Conversion { source_digest: last.running.digest(last.models(schema)), data: None })
     }
 
     /// Stores the note of a node. If it has ordered a switch, checks that all members have the models, and
     /// that nothing is lost (S33).
-    pub(in crate::sim) fn store_models_note(
+    pub(in crate::sim) fn store_switch_record(
         &mut self,
         n: usize,
-        note: ModelSwitchRecord,
+        record: ModelSwitchRecord,
     ) -> Result<(), Violation> {
-        self.say(format_args!("{n} will start with {note:?}"));
-        (self.nodes[n].models.note, self.nodes[n].models.resumes) = (Some(note), true);
-        if !note.was_leader {
+        self.trace(format_args!("{n} will start with {record:?}"));
+        (self.nodes[n].models.record, self.nodes[n].models.is_switching) = (Some(record), true);
+        if !record.was_leader {
             return Ok(());
         }
         let members = self.members();
         let lacking = members.iter().find(|it| !self.nodes[**it].models.is_upgraded);
         ensure("S33", lacking.is_none(), || format!("{n} switches without {lacking:?}"))?;
-        let life = self.nodes[n].life.as_ref();
-        let loses = life.is_some_and(|life| self.would_lose(life.agent.inspect().state));
+        let process = self.nodes[n].process.as_ref();
+        let loses = process.is_some_and(|process| self.would_lose(process.agent.inspect().state));
         ensure("S33", !loses || self.nodes[n].models.may_lose, || {
             format!("{n} switches and loses data")
         })?;
-        let other = members[self.chance.index_below(members.len())];
-        if other != n && self.chance.below(2) == 0 {
+        let other = members[self.rng.index_below(members.len())];
+        if other != n && self.rng.below(2) == 0 {
             self.disconnect(n, other, false);
         }
         Ok(())
     }
 
-    pub(in crate::sim) fn resume_soon(&mut self, n: usize) {
-        let takes = self.chance.below(CLOSING_US);
+    pub(in crate::sim) fn end_process_soon(&mut self, n: usize) {
+        let takes = self.rng.below(CLOSING_US);
         self.close_after(n, takes);
     }
 
     /// Lets the last messages of an agent travel before its connections end.
     pub(in crate::sim) fn close_after(&mut self, n: usize, takes: u64) {
         self.nodes[n].paused_until = self.time + takes + 1;
-        self.for_life(n, takes, |node, life| WorldEvent::Resume { node, life });
+        self.for_process(n, takes, |node, process| WorldEvent::EndProcess { node, process });
     }
 
-    pub(in crate::sim) fn resume(&mut self, n: usize, life: u64) -> Result<(), Violation> {
+    pub(in crate::sim) fn end_process(&mut self, n: usize, process: u64) -> Result<(), Violation> {
         // The conversion on a card often takes longer than its partner would wait.
-        let down_us = if self.pair.is_on { self.chance.below(2 * REBOOT_US) } else { 50 * MS };
-        let death = Death { unsynced: Unsynced::Kept, power: false, down_us };
-        if !self.lives(n, life) {
+        let down_us = if self.pair.is_on { self.rng.below(2 * REBOOT_US) } else { 50 * MS };
+        let crash = Crash { unsynced: Unsynced::Kept, is_power_loss: false, down_us };
+        if !self.is_running(n, process) {
             return Ok(());
         }
 
         let kept = self.end_for_switch(n);
-        self.kill(n, death)?;
+        self.kill(n, crash)?;
         self.nodes[n].models.kept = kept;
         Ok(())
     }
@@ -192,37 +198,39 @@ impl World {
     /// Ends the agent of a card as the engine does, and returns what stays in its process.
     fn end_for_switch(&mut self, n: usize) -> KeptAcrossSwitch {
         let node = &mut self.nodes[n];
-        let Some(life) = node.life.as_mut().filter(|_| self.pair.is_on && node.models.resumes)
+        let Some(process) =
+            node.process.as_mut().filter(|_| self.pair.is_on && node.models.is_switching)
         else {
             return KeptAcrossSwitch::default();
         };
 
-        let applied = life.agent.inspect().applied;
+        let applied = process.agent.inspect().applied;
         write_commit_index(&node.disk, applied).unwrap_or_default();
 
-        let arming = life.agent.kept_across_switch(node.clock.now(self.time).monotonic).arming;
+        let arming = process.agent.kept_across_switch(node.clock.now(self.time).monotonic).arming;
         KeptAcrossSwitch { arming, ..KeptAcrossSwitch::default() }
     }
 
     /// Returns whether two running nodes serve the same models. If not, the one that must yield learns of that.
     pub(in crate::sim) fn compare_models(&mut self, a: usize, b: usize) -> bool {
         let is_same = self.schema_of(a).schema_id == self.schema_of(b).schema_id;
-        let resumes = self.nodes[a].models.resumes || self.nodes[b].models.resumes;
+        let is_switching = self.nodes[a].models.is_switching || self.nodes[b].models.is_switching;
         for (n, other) in [(a, b), (b, a)].into_iter().filter(|_| !is_same) {
-            let shown = self.nodes[other].life.as_ref().and_then(|life| life.published.as_ref());
+            let shown =
+                self.nodes[other].process.as_ref().and_then(|process| process.published.as_ref());
             if let Some(shown) = shown.filter(|_| self.rules.hold(Rule::SwitchIsFollowed)) {
-                self.give(n, NodeInput::OtherModels(shown.view.cluster.served_models));
+                self.feed_input(n, NodeInput::OtherModels(shown.view.cluster.served_models));
             }
         }
-        is_same && !resumes
+        is_same && !is_switching
     }
 
-    pub(in crate::sim) fn upgrade(&mut self) -> Result<(), Violation> {
+    pub(in crate::sim) fn run_upgrade(&mut self) -> Result<(), Violation> {
         let mut members = self.members();
         if members.len() < 3 {
             return Ok(());
         }
-        let turn = self.chance.index_below(members.len());
+        let turn = self.rng.index_below(members.len());
         members.rotate_left(turn);
         self.heal()?;
         self.phase = WorldPhase::Healed;
@@ -238,7 +246,7 @@ impl World {
         self.await_models(&members, false)?;
         self.reboot(first, true, REBOOT_US)?;
         self.run_until(self.time + REBOOT_US + 1_000 * MS)?;
-        self.come_to_rest()?;
+        self.quiesce()?;
         if self.has_strict_models() {
             // If the order of the leader is lost, the switch is taken back (K4), and the operator tries again.
             for _ in 0..COMMANDS_MAX {
@@ -249,12 +257,12 @@ impl World {
         self.await_models(&members, true)?;
         self.probe_all()?;
         self.converge()?;
-        self.oracle.conclude()
+        self.oracle.check_at_end()
     }
 
     /// Sends the command to switch through this member, if its data do not fit.
     fn accept_loss(&mut self, n: usize) -> Result<(), Violation> {
-        let state = self.nodes[n].life.as_ref().map(|life| life.agent.inspect().state);
+        let state = self.nodes[n].process.as_ref().map(|process| process.agent.inspect().state);
         let is_old = self.schema_of(n).schema_id == self.model.schema.schema_id;
         if !is_old || !state.is_some_and(|state| self.would_lose(state)) {
             return Ok(());
@@ -262,12 +270,12 @@ impl World {
 
         self.nodes.iter_mut().for_each(|node| node.models.may_lose = true);
         let request = ClusterRequest::SwitchModels { on_loss: OnLoss::Accept };
-        self.run_plan(n, vec![Action::Operate(request)])
+        self.run_plan(n, vec![Action::Admin(request)])
     }
 
     fn reboot(&mut self, n: usize, is_upgraded: bool, down_us: u64) -> Result<(), Violation> {
         self.nodes[n].models.is_upgraded = is_upgraded;
-        self.kill(n, Death { unsynced: Unsynced::Kept, power: false, down_us })
+        self.kill(n, Crash { unsynced: Unsynced::Kept, is_power_loss: false, down_us })
     }
 
     /// Waits until these nodes are ready, and have the new or the old models in force (V14).
@@ -276,8 +284,8 @@ impl World {
         let end = self.time + 3 * REBOOT_US + STEP_US;
         for n in nodes {
             let serves = |world: &Self| {
-                let life = world.nodes[*n].life.as_ref();
-                life.is_some_and(|it| it.ready && it.agent.inspect().state.schema_id == wanted)
+                let process = world.nodes[*n].process.as_ref();
+                process.is_some_and(|it| it.ready && it.agent.inspect().state.schema_id == wanted)
             };
             while !serves(self) {
                 ensure("V14", self.time < end, || {

@@ -32,12 +32,12 @@ impl World {
         for round in 0..SIGN_OUTS.per_user_max + 4 {
             if round == SIGN_OUTS.per_user_max {
                 let n = self.any_node();
-                self.crash_and_return(n)?;
+                self.crash_and_recover(n)?;
                 self.converge()?;
             }
 
-            let since = WallTime(self.chance.below(100));
-            let login = WebLoginId::new("busy", self.chance.next().into(), since);
+            let since = WallTime(self.rng.below(100));
+            let login = WebLoginId::new("busy", self.rng.next().into(), since);
             ended.push(login);
             self.change_logins(WebLoginChange::SignOut(login), |logins| {
                 has_key(logins)
@@ -61,10 +61,12 @@ impl World {
 
         for n in self.members() {
             let now = self.nodes[n].clock.now(self.time);
-            let Some(life) = self.nodes[n].life.as_ref().filter(|life| life.may_read(now)) else {
+            let Some(process) =
+                self.nodes[n].process.as_ref().filter(|process| process.may_read(now))
+            else {
                 continue;
             };
-            ensure("S44", is_right(&life.agent.inspect().state.web_logins), || {
+            ensure("S44", is_right(&process.agent.inspect().state.web_logins), || {
                 format!("{n} has the wrong logins after {change:?}")
             })?;
         }

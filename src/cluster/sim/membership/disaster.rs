@@ -13,10 +13,10 @@ use crate::raft::{LogPosition, RecoveredLog};
 use crate::replication::lineage::fork::{Fork, is_ahead};
 use crate::replication::lineage::takeover::Takeover;
 use crate::replication::state::State;
-use crate::sim::QUIET_US;
+use crate::sim::DRAIN_US;
 use crate::sim::checks::oracle::{Violation, ensure};
-use crate::sim::environment::node::{Death, Node, NodeInput};
-use crate::sim::model::Spot;
+use crate::sim::environment::node::{Crash, Node, NodeInput};
+use crate::sim::model::EditTarget;
 use crate::sim::workload::plans::Action;
 use crate::sim::world::{MS, World};
 use crate::storage::simulated_disk::Unsynced;
@@ -37,7 +37,7 @@ impl World {
     pub(in crate::sim) fn has_disaster(&self) -> bool {
         self.seed % 13 == 12
             && self.founders > 1
-            && !self.profile.has_roles
+            && !self.profile.has_witness
             && !self.profile.applications_edit
     }
 
@@ -47,30 +47,33 @@ impl World {
     }
 
     /// Divides the members into two sides, and lets the operators act.
-    pub(in crate::sim) fn disaster(&mut self) -> Result<(), Violation> {
+    pub(in crate::sim) fn run_disaster(&mut self) -> Result<(), Violation> {
         self.wait_for_clients()?;
-        let Some(leader) = self.nodes.iter().position(Node::decides) else { return Ok(()) };
+        let Some(leader) = self.nodes.iter().position(Node::is_active_leader) else {
+            return Ok(());
+        };
         if self.checks_followers() {
             self.run_plan(
                 leader,
-                vec![Action::Operate(ClusterRequest::SetHostKeys { are_new: true })],
+                vec![Action::Admin(ClusterRequest::SetHostKeys { are_new: true })],
             )?;
         }
-        self.send_client(0, leader, vec![Action::Edit(Spot::Leaf(0))]);
+        self.send_client(0, leader, vec![Action::Edit(EditTarget::Leaf(0))]);
         // Often, the leader has just committed the change, and the others do not know that yet.
         let (committed, end) = (self.oracle.history.last_state().revision, self.time + 200 * MS);
         while self.time < end && self.oracle.history.last_state().revision == committed {
             self.run_until(self.time + MS / 10)?;
         }
-        let side_of: Vec<u64> = self.nodes.iter().map(|_| self.chance.below(3)).collect();
+        let side_of: Vec<u64> = self.nodes.iter().map(|_| self.rng.below(3)).collect();
         let members = self.members();
         let pairs = members.iter().flat_map(|a| members.iter().map(move |b| (*a, *b)));
-        let ways: Vec<(usize, usize)> = pairs.filter(|(a, b)| side_of[*a] != side_of[*b]).collect();
-        self.say(format_args!("disaster: the sides are {side_of:?}"));
-        self.cut(&ways, 100 * QUIET_US, true);
+        let links: Vec<(usize, usize)> =
+            pairs.filter(|(a, b)| side_of[*a] != side_of[*b]).collect();
+        self.trace(format_args!("disaster: the sides are {side_of:?}"));
+        self.cut(&links, 100 * DRAIN_US, true);
         for n in members.iter().copied().filter(|n| side_of[*n] == 0) {
             self.nodes[n].is_gone = true;
-            self.kill(n, Death { unsynced: Unsynced::Lost, power: true, down_us: 0 })?;
+            self.kill(n, Crash { unsynced: Unsynced::Lost, is_power_loss: true, down_us: 0 })?;
         }
         self.run_until(self.time + (TAKEOVER_WAIT_MS + 2 * PEER_SILENCE_MS) * MS)?;
         let mut revisions = vec![self.oracle.history.last_state().revision];
@@ -89,21 +92,25 @@ impl World {
 
         // If there is still a leader, the operator has taken over on the wrong side.
         let Some(lineage) = lineages.first() else { return Ok(()) };
-        if let Some(leader) = self.nodes.iter().position(Node::decides)
-            && self.chance.below(3) != 0
+        if let Some(leader) = self.nodes.iter().position(Node::is_active_leader)
+            && self.rng.below(3) != 0
         {
-            self.run_plan(leader, vec![Action::Edit(Spot::Leaf(1))])?;
+            self.run_plan(leader, vec![Action::Edit(EditTarget::Leaf(1))])?;
         }
 
         let mut rest = members;
         rest.retain(|n| !self.nodes[*n].is_gone);
-        self.meet_survivor(&rest, lineage)
+        self.announce_takeover(&rest, lineage)
     }
 
     /// Tells members of a takeover. Each must leave without a loss, or stay with an alarm (S49).
-    fn meet_survivor(&mut self, members: &[usize], lineage: &NewLineage) -> Result<(), Violation> {
+    fn announce_takeover(
+        &mut self,
+        members: &[usize],
+        lineage: &NewLineage,
+    ) -> Result<(), Violation> {
         for &n in members {
-            self.give(n, NodeInput::TakenOver(lineage.fork));
+            self.feed_input(n, NodeInput::TakenOver(lineage.fork));
         }
         self.run_until(self.time + 500 * MS)?;
 
@@ -115,8 +122,8 @@ impl World {
                 ensure("S49", is_kept, || {
                     format!("{n} gives up revision {}, which the survivor lacks", own.revision)
                 })?;
-            } else if let Some(life) = &self.nodes[n].life {
-                let cluster = life.published.as_ref().map(|shown| &shown.view.cluster);
+            } else if let Some(process) = &self.nodes[n].process {
+                let cluster = process.published.as_ref().map(|shown| &shown.view.cluster);
                 let has_alarm = cluster.is_some_and(|cluster| !cluster.foreign_members.is_empty());
                 ensure("S49", has_alarm, || format!("{n} stays without an alarm"))?;
             }
@@ -150,15 +157,17 @@ impl World {
     ) -> Result<Option<NewLineage>, Violation> {
         let Some(&n) = ours.first() else { return Ok(None) };
         let mistake =
-            (self.chance.below(3) == 0).then(|| members[self.chance.index_below(members.len())]);
+            (self.rng.below(3) == 0).then(|| members[self.rng.index_below(members.len())]);
         let lost = members.iter().filter(|it| ours.contains(it) == (mistake == Some(**it)));
         let lost = lost.map(|it| self.nodes[*it].name.clone()).collect();
         let is_ours = |member| ours.iter().any(|it| self.nodes[*it].incarnation == member);
-        let is_needed = !self.oracle.history.last_electorate().decides(is_ours);
-        self.run_plan(n, vec![Action::Operate(ClusterRequest::TakeOver { lost, is_test: false })])?;
+        let is_needed = !self.oracle.history.last_electorate().is_quorum(is_ours);
+        self.run_plan(n, vec![Action::Admin(ClusterRequest::TakeOver { lost, is_test: false })])?;
         let Some(NextStart::TakeOver(takeover)) = self.nodes[n].next_start.clone() else {
-            let has_space =
-                self.nodes[n].life.as_ref().is_some_and(|life| !life.agent.free_space().is_full());
+            let has_space = self.nodes[n]
+                .process
+                .as_ref()
+                .is_some_and(|process| !process.agent.free_space().is_full());
             let is_wrong = mistake.is_some() || !is_needed || !has_space;
             return ensure("V9", is_wrong, || format!("{n} refuses a takeover")).map(|()| None);
         };
@@ -170,7 +179,7 @@ impl World {
         self.run_until(self.time + 200 * MS)?;
 
         // The simulated clients have no random numbers for the agent.
-        let takeover = Takeover { random: self.chance.next(), ..takeover };
+        let takeover = Takeover { random: self.rng.next(), ..takeover };
         let lineage = self.check_first_state(n, &takeover)?;
 
         let others = &ours[1..];
@@ -180,7 +189,7 @@ impl World {
             format!("{left_out:?} does not follow {n}")
         })?;
 
-        self.meet_survivor(others, &lineage)?;
+        self.announce_takeover(others, &lineage)?;
         Ok(Some(lineage))
     }
 

@@ -23,20 +23,20 @@ struct SimSeed {
 /// Checks that no cluster is founded while a seed has the data of another one, or has been called by
 /// its learner (S31).
 pub(in crate::sim) fn check(
-    chance: &mut SplitMix64,
+    rng: &mut SplitMix64,
     count: usize,
     rules: Rules,
 ) -> Result<(), Violation> {
     let mut seeds = Vec::from_iter((0..count).map(|_| SimSeed::default()));
     let mut is_founded = false;
     for number in 0..STEPS {
-        let n = chance.index_below(count);
-        if chance.below(40) == 0 {
-            let keeps_disk = chance.below(2) == 0;
+        let n = rng.index_below(count);
+        if rng.below(40) == 0 {
+            let keeps_disk = rng.below(2) == 0;
             let has_data = seeds[n].has_data && keeps_disk;
             let called_at = seeds[n].called_at.filter(|_| keeps_disk);
             seeds[n] = SimSeed {
-                runs: chance.below(3) > 0,
+                runs: rng.below(3) > 0,
                 has_data,
                 number,
                 called_at,
@@ -47,7 +47,7 @@ pub(in crate::sim) fn check(
             continue;
         }
         // The learner is slow, and never reaches the first seed.
-        if is_founded && n > 0 && chance.below(100) == 0 {
+        if is_founded && n > 0 && rng.below(100) == 0 {
             seeds[n].called_at.get_or_insert(number);
         }
         let asked = seeds[n].round.len();

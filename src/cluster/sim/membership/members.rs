@@ -6,7 +6,7 @@ use crate::agent::event::{Answer, JoinRequest, ReplyTo, SessionEvent};
 use crate::level;
 use crate::replication::state::{Authority, ClusterIdentity, Member, State, Token};
 use crate::sim::checks::oracle::{Violation, ensure};
-use crate::sim::environment::node::{Death, Node, NodeInput};
+use crate::sim::environment::node::{Crash, Node, NodeInput};
 use crate::sim::workload::plans::Action;
 use crate::sim::world::{MS, World, WorldEvent, WorldPhase, new_node};
 use crate::storage::simulated_disk::Unsynced;
@@ -66,13 +66,13 @@ impl World {
         if self.phase != WorldPhase::Faults {
             return;
         }
-        let is_first = self.profile.by_twos && self.tokens_used.is_multiple_of(2);
+        let is_first = self.profile.joins_in_pairs && self.tokens_used.is_multiple_of(2);
         let wait = if is_first { 0 } else { 300 * MS };
-        let wait = wait + self.chance.below(if is_first { 200 * MS } else { 2_000 * MS });
+        let wait = wait + self.rng.below(if is_first { 200 * MS } else { 2_000 * MS });
         self.after(wait, WorldEvent::Join);
-        let n = self.chance.index_below(self.nodes.len());
+        let n = self.rng.index_below(self.nodes.len());
         let member_count = self.oracle.history.last_state().members.len();
-        if !self.nodes[n].life.as_ref().is_some_and(|life| life.ready)
+        if !self.nodes[n].process.as_ref().is_some_and(|process| process.ready)
             || member_count >= MEMBERS_MAX
             || self.tokens_used >= TOKENS
         {
@@ -87,7 +87,7 @@ impl World {
     }
 
     pub(in crate::sim) fn join_with(&mut self, n: usize, name: String, secret: [u8; 16]) {
-        self.say(format_args!("{name} wants to join and asks {n}"));
+        self.trace(format_args!("{name} wants to join and asks {n}"));
         let request = JoinRequest {
             newest_level: level::NEWEST,
             secret,
@@ -103,9 +103,9 @@ impl World {
     /// Passes the request of a node that is not a member to node `n`.
     pub(in crate::sim) fn forward_for_node(&mut self, n: usize, name: String, event: SessionEvent) {
         self.next_reply += 1;
-        let (reply, contact) = (ReplyTo(self.next_reply), (n, self.nodes[n].lives));
-        self.applicants.insert(reply, JoiningNode { name, contact });
-        self.give(n, NodeInput::Request(reply, event));
+        let (reply, contact) = (ReplyTo(self.next_reply), (n, self.nodes[n].start_count));
+        self.joining_nodes.insert(reply, JoiningNode { name, contact });
+        self.feed_input(n, NodeInput::Request(reply, event));
     }
 
     /// Handles an answer to a join request. Returns false if `reply` belongs to another request.
@@ -114,7 +114,7 @@ impl World {
         reply: ReplyTo,
         answer: &Answer,
     ) -> Result<bool, Violation> {
-        let Some(JoiningNode { name, .. }) = self.applicants.remove(&reply) else {
+        let Some(JoiningNode { name, .. }) = self.joining_nodes.remove(&reply) else {
             return Ok(false);
         };
         if let Answer::Admitted(admission) = answer {
@@ -123,20 +123,20 @@ impl World {
                 format!("{name} was admitted as {incarnation}, which is not a member")
             })?;
             let n = self.nodes.len();
-            self.say(format_args!("{n} is {name}, incarnation {incarnation}"));
-            let node = new_node(incarnation, name, &mut self.chance);
+            self.trace(format_args!("{n} is {name}, incarnation {incarnation}"));
+            let node = new_node(incarnation, name, &mut self.rng);
             self.nodes.push(node);
             self.equip_card(n);
-            let wait = self.chance.below(300 * MS);
+            let wait = self.rng.below(300 * MS);
             self.after(wait, WorldEvent::Start(n));
         }
         Ok(true)
     }
 
     /// Returns the name of a random member that may be removed.
-    pub(in crate::sim) fn any_member(&mut self) -> Option<String> {
+    pub(in crate::sim) fn removable_member(&mut self) -> Option<String> {
         let members = &self.oracle.history.last_state().members;
-        let place = self.chance.index_below(members.len());
+        let place = self.rng.index_below(members.len());
         members
             .get(place)
             .filter(|_| members.len() > MEMBERS_MIN)
@@ -147,18 +147,18 @@ impl World {
     /// answer to its join request.
     pub(in crate::sim) fn remove_members_without_node(&mut self) {
         let free = self.clients[0].is_idle();
-        let ready = |node: &Node| node.life.as_ref().is_some_and(|life| life.ready);
+        let ready = |node: &Node| node.process.as_ref().is_some_and(|process| process.ready);
         if let Some(n) = self.nodes.iter().position(ready)
             && let Some(name) = self.member_without_node().filter(|_| free)
         {
-            self.send_client(0, n, vec![Action::Expel(name)]);
+            self.send_client(0, n, vec![Action::RemoveMember(name)]);
         }
     }
 
     fn member_without_node(&self) -> Option<String> {
         let waits = |name: &str| {
-            let mut applicants = self.applicants.values();
-            applicants.any(|one| one.name == name && self.lives(one.contact.0, one.contact.1))
+            let mut applicants = self.joining_nodes.values();
+            applicants.any(|one| one.name == name && self.is_running(one.contact.0, one.contact.1))
         };
         let has_node = |member: &&Member| self.node_of(member.incarnation).is_some();
         let mut members = self.oracle.history.last_state().members.iter();
@@ -172,13 +172,13 @@ impl World {
         if self.phase != WorldPhase::Faults || !self.faults.crashes {
             return;
         }
-        let other = self.chance.index_below(self.nodes.len());
-        let dice = self.chance.below(4);
+        let other = self.rng.index_below(self.nodes.len());
+        let dice = self.rng.below(4);
         if dice & 1 != 0 {
-            self.doom(n);
+            self.plan_crash(n);
         }
         if dice & 2 != 0 {
-            self.doom(other);
+            self.plan_crash(other);
         }
     }
 
@@ -189,21 +189,23 @@ impl World {
 
     /// Records that a node has applied its own removal. If it is the leader, it can be the first
     /// one to do so, because its predecessor proposed the removal.
-    pub(in crate::sim) fn has_left(&mut self, n: usize) -> Result<(), Violation> {
-        let term =
-            self.nodes[n].life.as_ref().map_or(Term(u64::MAX), |life| life.agent.inspect().term);
+    pub(in crate::sim) fn record_removal(&mut self, n: usize) -> Result<(), Violation> {
+        let term = self.nodes[n]
+            .process
+            .as_ref()
+            .map_or(Term(u64::MAX), |process| process.agent.inspect().term);
         while self.is_member(n) {
             let next = LogIndex(self.oracle.history.len() + 1);
             let Some(entry) = self.nodes[n].journal.entry(next) else { break };
-            self.oracle.history.applied(self.time, n, term, entry)?;
+            self.oracle.history.record_applied(self.time, n, term, entry)?;
         }
         Ok(())
     }
 
     /// Handles the end of an agent. It may only end because its node was removed.
-    pub(in crate::sim) fn ends(&mut self, n: usize, why: &str) -> Result<(), Violation> {
-        if self.nodes[n].models.resumes {
-            self.resume_soon(n);
+    pub(in crate::sim) fn on_agent_end(&mut self, n: usize, why: &str) -> Result<(), Violation> {
+        if self.nodes[n].models.is_switching {
+            self.end_process_soon(n);
             return Ok(());
         }
         let is_planned = self.nodes[n].next_start.is_some();
@@ -215,16 +217,16 @@ impl World {
             self.close_after(n, 100 * MS);
             return Ok(());
         }
-        self.kill(n, Death { unsynced: Unsynced::Kept, power: false, down_us: 0 })
+        self.kill(n, Crash { unsynced: Unsynced::Kept, is_power_loss: false, down_us: 0 })
     }
 
     /// Updates the connections that an agent wants to have. Connections to removed members are
     /// closed.
-    pub(in crate::sim) fn wants_peers(&mut self, n: usize, peers: &MemberList) {
-        let Some(life) = &mut self.nodes[n].life else { return };
+    pub(in crate::sim) fn update_peers(&mut self, n: usize, peers: &MemberList) {
+        let Some(process) = &mut self.nodes[n].process else { return };
         let members = peers.members.iter();
         let wanted: BTreeSet<Incarnation> = members.map(|peer| peer.incarnation).collect();
-        let before = std::mem::replace(&mut life.peers, wanted.clone());
+        let before = std::mem::replace(&mut process.peers, wanted.clone());
         for gone in before.difference(&wanted) {
             if let Some(other) = self.node_of(*gone).filter(|other| *other != n) {
                 self.disconnect(n, other, false);

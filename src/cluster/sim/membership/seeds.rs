@@ -4,7 +4,7 @@ use crate::agent::SeedParameters;
 use crate::agent::event::SessionEvent;
 use crate::replication::message::{CommonSettings, Invitee};
 use crate::sim::checks::oracle::{Violation, ensure};
-use crate::sim::environment::node::{Death, Node};
+use crate::sim::environment::node::{Crash, Node};
 use crate::sim::pair::FENCE_AFTER_MS;
 use crate::sim::workload::applications::ApplicationMix;
 use crate::sim::workload::plans::Action;
@@ -18,18 +18,18 @@ const STEP_US: u64 = 5_000 * MS;
 
 impl World {
     pub(in crate::sim) fn has_seeds(&self) -> bool {
-        let habits = &self.profile;
-        let is_special = habits.has_roles
-            || habits.has_views
-            || habits.is_wired
-            || habits.is_growing
-            || habits.cast != ApplicationMix::Nobody;
+        let profile = &self.profile;
+        let is_special = profile.has_witness
+            || profile.has_views
+            || profile.has_managed_links
+            || profile.changes_members
+            || profile.app_mix != ApplicationMix::Absent;
         self.seed % 17 == 9
             && self.seed > 1000
             && self.founders > 2
             && !is_special
             && !self.has_disaster()
-            && self.attendants.is_empty()
+            && self.vip_helpers.is_empty()
     }
 
     pub(in crate::sim) fn seed_parameters(&self) -> SeedParameters {
@@ -45,13 +45,13 @@ impl World {
     }
 
     /// Returns settings in which all nodes differ.
-    pub(in crate::sim) fn common_settings(&self, n: usize) -> CommonSettings {
+    pub(in crate::sim) fn distinct_settings(&self, n: usize) -> CommonSettings {
         // A member states its memory together with its settings.
-        let has_settings = self.has_seeds() || self.device.small == Some(n);
+        let has_settings = self.has_seeds() || self.device.small_member == Some(n);
         has_settings.then(|| ("number".to_owned(), n.to_string())).into_iter().collect()
     }
 
-    pub(in crate::sim) fn scale(&mut self) -> Result<(), Violation> {
+    pub(in crate::sim) fn run_scaling(&mut self) -> Result<(), Violation> {
         self.heal()?;
         self.run_until(self.time + STEP_US)?;
         let voters = self.members();
@@ -62,10 +62,10 @@ impl World {
         let learners = [self.invite("learner-a", false)?, self.invite("learner-b", false)?];
         ensure("S32", count(self) == voters.len(), || "a node that is no seed votes".to_owned())?;
         self.check_settings()?;
-        let lost = voters[self.chance.index_below(voters.len())];
+        let lost = voters[self.rng.index_below(voters.len())];
         for n in learners.into_iter().chain([lost]) {
             self.nodes[n].is_gone = true;
-            self.kill(n, Death { unsynced: Unsynced::Lost, power: true, down_us: 0 })?;
+            self.kill(n, Crash { unsynced: Unsynced::Lost, is_power_loss: true, down_us: 0 })?;
         }
         self.run_until(self.time + 3 * STEP_US)?;
         ensure("S32", self.is_member(lost), || "a silent voter was removed".to_owned())?;
@@ -89,15 +89,15 @@ impl World {
         }
         let count = |world: &Self| world.oracle.history.last_electorate().voters.len();
         let flip = ClusterRequest::RememberSite { site: "west".to_owned(), left_addresses: None };
-        self.run_plan(voters[0], vec![Action::Operate(flip)])?;
+        self.run_plan(voters[0], vec![Action::Admin(flip)])?;
 
         let seed = self.invite("east", true)?;
         ensure("S32", count(self) == voters.len(), || "a seed of another site votes".to_owned())?;
 
-        let lost = voters[self.chance.index_below(voters.len())];
+        let lost = voters[self.rng.index_below(voters.len())];
         for n in [seed, lost] {
             self.nodes[n].is_gone = true;
-            self.kill(n, Death { unsynced: Unsynced::Lost, power: true, down_us: 0 })?;
+            self.kill(n, Crash { unsynced: Unsynced::Lost, is_power_loss: true, down_us: 0 })?;
         }
         self.run_until(self.time + 3 * STEP_US)?;
         self.invite(&self.nodes[lost].name.clone(), false)?;
@@ -114,9 +114,9 @@ impl World {
         let leader = self
             .nodes
             .iter()
-            .position(Node::decides)
+            .position(Node::is_active_leader)
             .ok_or_else(|| Violation::new("V1", "there is no leader"))?;
-        let (n, secret) = (self.nodes.len(), u128::from(self.chance.next()).to_le_bytes());
+        let (n, secret) = (self.nodes.len(), u128::from(self.rng.next()).to_le_bytes());
         let invitee = Invitee { name: name.to_owned(), address: format!("node-{n}:1"), is_seed };
         self.forward_for_node(leader, name.to_owned(), SessionEvent::Invite(secret, invitee, None));
         self.run_until(self.time + STEP_US)?;
@@ -129,7 +129,7 @@ impl World {
     }
 
     fn check_settings(&self) -> Result<(), Violation> {
-        self.nodes.iter().filter_map(|node| node.life.as_ref()?.published.as_ref()).try_for_each(
+        self.nodes.iter().filter_map(|node| node.process.as_ref()?.published.as_ref()).try_for_each(
             |shown| {
                 let equal = shown
                     .view

@@ -6,27 +6,27 @@
 
 use crate::limits::FALL_BACK_GRACE_MS;
 use crate::sim::checks::oracle::{Violation, ensure};
-use crate::sim::environment::node::{Death, Node};
-use crate::sim::model::Spot;
+use crate::sim::environment::node::{Crash, Node};
+use crate::sim::model::EditTarget;
 use crate::sim::workload::plans::Action;
 use crate::sim::world::{MS, World, WorldPhase};
-use crate::sim::{HEALED_US, QUIET_US};
+use crate::sim::{DRAIN_US, RECOVERY_US};
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::api::hook::ProposedChange;
 use quorate_model::datastore::store::Datastore;
 use quorate_model::request::operations::ClusterRequest;
 use quorate_model::yang::tree::Tree;
 
-const SPOT: Spot = Spot::Leaf(1);
+const TARGET: EditTarget = EditTarget::Leaf(1);
 const TIMEOUT_S: u32 = 2;
 
-/// The value at `SPOT` with which a node has its links.
+/// The value at `TARGET` with which a node has its links.
 pub(in crate::sim) struct LinkValue(Option<String>);
 
 impl World {
     /// Returns whether this run ends with such a change.
-    pub(in crate::sim) fn is_separated_later(&self) -> bool {
-        self.profile.is_wired
+    pub(in crate::sim) fn has_separation(&self) -> bool {
+        self.profile.has_managed_links
             && !self.profile.has_views
             && !self.profile.applications_edit
             && !self.seed.is_multiple_of(3)
@@ -35,18 +35,19 @@ impl World {
     fn cuts_links(&self, tree: &Tree) -> bool {
         self.link_value
             .as_ref()
-            .is_some_and(|LinkValue(value)| self.model.values(tree).get(&SPOT) != value.as_ref())
+            .is_some_and(|LinkValue(value)| self.model.values(tree).get(&TARGET) != value.as_ref())
     }
 
     /// Returns whether the participants of a node have taken its links down.
     pub(in crate::sim) fn is_cut_off(&self, n: usize) -> bool {
-        let mut participants = self.nodes[n].life.iter().flat_map(|life| &life.participants);
+        let mut participants =
+            self.nodes[n].process.iter().flat_map(|process| &process.participants);
         participants.any(|it| it.configuration().is_some_and(|tree| self.cuts_links(tree)))
     }
 
     /// Takes the links of a node down after a change, if it says so. Checks that the node does not
     /// fall back too early, and that only the log ends its fallback (S28).
-    pub(in crate::sim) fn links_follow(
+    pub(in crate::sim) fn update_links(
         &mut self,
         n: usize,
         change: &ProposedChange,
@@ -54,7 +55,7 @@ impl World {
         if self.cuts_links(&change.after) {
             self.disconnect_all(n, false);
         }
-        let known = self.nodes[n].life.as_ref().and_then(|life| life.unconfirmed);
+        let known = self.nodes[n].process.as_ref().and_then(|process| process.pending_commit);
         let Some(known) = known.filter(|_| change.is_provisional && change.origin.is_empty())
         else {
             return Ok(());
@@ -69,27 +70,27 @@ impl World {
 
     /// Makes the change, and waits until it is undone everywhere (V10).
     pub(in crate::sim) fn separate_by_change(&mut self) -> Result<(), Violation> {
-        (self.phase, self.profile.refusals) = (WorldPhase::Probe, 0);
-        let Some(n) = self.nodes.iter().position(Node::decides) else { return Ok(()) };
-        self.run_plan(n, vec![Action::FinishUpgrade, Action::Discard, Action::Edit(SPOT)])?;
+        (self.phase, self.profile.refusal_rate) = (WorldPhase::Probe, 0);
+        let Some(n) = self.nodes.iter().position(Node::is_active_leader) else { return Ok(()) };
+        self.run_plan(n, vec![Action::FinishUpgrade, Action::Discard, Action::Edit(TARGET)])?;
         self.converge()?;
         let state = self.oracle.history.last_state();
         let (revision, by_hand) = (state.revision.0, self.seed % 3 == 1);
-        self.link_value = Some(LinkValue(self.model.values(&state.running.shared).remove(&SPOT)));
+        self.link_value = Some(LinkValue(self.model.values(&state.running.shared).remove(&TARGET)));
         let confirmed =
             Action::CommitConfirmed { timeout_s: TIMEOUT_S, persist: Some("links".to_owned()) };
         let lock = Action::Lock(Datastore::Candidate);
         self.run_plan(
             n,
             if by_hand {
-                vec![Action::Edit(SPOT)]
+                vec![Action::Edit(TARGET)]
             } else {
-                vec![lock, Action::Stage(SPOT), confirmed]
+                vec![lock, Action::Stage(TARGET), confirmed]
             },
         )?;
         // A member can learn of the change when the others are back, and is then cut off for as long.
-        let round = (u64::from(TIMEOUT_S) * 1000 + FALL_BACK_GRACE_MS) * MS + HEALED_US;
-        let end = self.time + round * u64::try_from(self.nodes.len()).unwrap() + QUIET_US;
+        let round = (u64::from(TIMEOUT_S) * 1000 + FALL_BACK_GRACE_MS) * MS + RECOVERY_US;
+        let end = self.time + round * u64::try_from(self.nodes.len()).unwrap() + DRAIN_US;
         while !self.is_reunited() {
             ensure("V10", self.time < end, || "a change still separates the members".to_owned())?;
             self.run_until(self.time + 1_000 * MS)?;
@@ -99,7 +100,7 @@ impl World {
         }
         self.link_value = None;
         self.oracle.counts.separations += 1;
-        self.run_until(self.time + HEALED_US)
+        self.run_until(self.time + RECOVERY_US)
     }
 
     /// Lets one member that is cut off fall back. In half of the cases, it then loses its power.
@@ -107,9 +108,12 @@ impl World {
         let Some(n) = self.members().into_iter().find(|n| self.is_cut_off(*n)) else {
             return Ok(());
         };
-        self.run_plan(n, vec![Action::Operate(ClusterRequest::FallBack { revision })])?;
-        if self.chance.below(2) == 0 {
-            self.kill(n, Death { unsynced: Unsynced::Lost, power: true, down_us: 100 * MS })?;
+        self.run_plan(n, vec![Action::Admin(ClusterRequest::FallBack { revision })])?;
+        if self.rng.below(2) == 0 {
+            self.kill(
+                n,
+                Crash { unsynced: Unsynced::Lost, is_power_loss: true, down_us: 100 * MS },
+            )?;
         }
         Ok(())
     }
@@ -117,9 +121,9 @@ impl World {
     fn is_reunited(&self) -> bool {
         let running = &self.oracle.history.last_state().running.shared;
         let follows_log = |node: &Node| {
-            node.life.as_ref().is_some_and(|life| {
-                life.published.as_ref().is_some_and(|it| it.view.provisional.is_none())
-                    && life.participants.iter().all(|it| it.uses(running))
+            node.process.as_ref().is_some_and(|process| {
+                process.published.as_ref().is_some_and(|it| it.view.provisional.is_none())
+                    && process.participants.iter().all(|it| it.uses(running))
             })
         };
         !self.cuts_links(running) && self.members().into_iter().all(|n| follows_log(&self.nodes[n]))

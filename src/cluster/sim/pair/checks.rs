@@ -9,10 +9,10 @@ use quorate_model::base::ids::Term;
 
 /// The part of a card in its pair, as it was last seen.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub(super) struct CardStanding {
+pub(super) struct CardStatus {
     pub(super) voters: usize,
     /// True if it is the only voter in its own log.
-    pub(super) is_alone: bool,
+    pub(super) is_sole_voter: bool,
     pub(super) is_armed: bool,
     leads: bool,
 }
@@ -33,8 +33,8 @@ impl World {
         for entry in effects.persist.iter().flat_map(|persist| &persist.write.entries) {
             is_step |= entry.kind == EntryKind::Membership;
             if self.is_forced(n, entry) {
-                self.say(format_args!("{n} goes on alone at {}", entry.index));
-                self.nodes[n].card.forced =
+                self.trace(format_args!("{n} goes on alone at {}", entry.index));
+                self.nodes[n].card.forced_entry =
                     Some(LogPosition { index: entry.index, term: entry.term });
                 self.oracle.counts.failovers += 1;
                 goes_on_alone = true;
@@ -43,16 +43,16 @@ impl World {
         if is_step {
             self.crash_at_step();
         }
-        self.strike_at_commit(n);
+        self.fault_at_commit(n);
 
         // An armed card is checked like one that is alone, because one crash would make it so.
         let status = self.nodes[n].card.status;
         if self.has_lying_fence() {
             Ok(())
-        } else if goes_on_alone || status.is_alone {
-            self.may_be_alone(n, "is the only voter")
+        } else if goes_on_alone || status.is_sole_voter {
+            self.check_sole_voter(n, "is the only voter")
         } else if status.is_armed {
-            self.may_be_alone(n, "is armed")
+            self.check_sole_voter(n, "is armed")
         } else {
             Ok(())
         }
@@ -61,30 +61,30 @@ impl World {
     /// Returns whether the status of the card has changed.
     fn record_status(&mut self, n: usize) -> bool {
         let node = &mut self.nodes[n];
-        let Some(life) = &node.life else { return false };
+        let Some(process) = &node.process else { return false };
 
-        let seen = life.agent.inspect();
-        if !seen.connected_peers.is_empty() {
-            node.card.met_in = life.number;
+        let inspection = process.agent.inspect();
+        if !inspection.connected_peers.is_empty() {
+            node.card.connected_process = process.number;
         }
 
-        let status = CardStanding {
-            voters: seen.conf_state.voters.len(),
-            is_alone: seen.conf_state.voters == [node.incarnation],
-            is_armed: seen.is_armed,
-            leads: seen.leader_term.is_some(),
+        let status = CardStatus {
+            voters: inspection.conf_state.voters.len(),
+            is_sole_voter: inspection.conf_state.voters == [node.incarnation],
+            is_armed: inspection.is_armed,
+            leads: inspection.leader_term.is_some(),
         };
         let is_new = std::mem::replace(&mut node.card.status, status) != status;
         if is_new {
-            self.say(format_args!("{n} has {status:?}"));
+            self.trace(format_args!("{n} has {status:?}"));
         }
         is_new
     }
 
     /// Checks that no other card is the only voter (S45), and that nothing is lost (S46).
-    fn may_be_alone(&self, n: usize, what: &str) -> Result<(), Violation> {
+    fn check_sole_voter(&self, n: usize, what: &str) -> Result<(), Violation> {
         for (other, node) in self.nodes.iter().enumerate() {
-            let is_rival = other != n && !node.is_gone && node.card.status.is_alone;
+            let is_rival = other != n && !node.is_gone && node.card.status.is_sole_voter;
             ensure("S45", !is_rival, || format!("{n} {what}, while {other} is the only voter"))?;
         }
 
@@ -110,34 +110,34 @@ impl World {
     }
 
     /// Sometimes causes a failover at a moment when only the leader knows of a commit.
-    fn strike_at_commit(&mut self, n: usize) {
-        let Some(life) = &self.nodes[n].life else { return };
-        let is_first = life.agent.applied().0 > self.oracle.history.len();
+    fn fault_at_commit(&mut self, n: usize) {
+        let Some(process) = &self.nodes[n].process else { return };
+        let is_first = process.agent.applied().0 > self.oracle.history.len();
         if !is_first || self.phase != WorldPhase::Faults {
             return;
         }
 
         let partner = self.partner_of(n);
-        if !self.nodes[partner].card.status.is_armed || self.chance.below(10) != 0 {
+        if !self.nodes[partner].card.status.is_armed || self.rng.below(10) != 0 {
             return;
         }
 
-        let takes = 400 * MS + self.chance.below(2_000 * MS);
-        match self.chance.below(6) {
+        let takes = 400 * MS + self.rng.below(2_000 * MS);
+        match self.rng.below(6) {
             0 => self.cut(&[(n, partner)], takes, false),
             1 => self.cut(&[(partner, n)], takes, false),
             2 => self.cut(&[(n, partner), (partner, n)], takes, true),
             3 => self.nodes[n].paused_until = self.time + takes,
-            _ => self.doom(n),
+            _ => self.plan_crash(n),
         }
     }
 
     /// Sometimes crashes either card during its next effects, because a vote is moving.
     pub(super) fn crash_at_step(&mut self) {
         let may_crash = self.pair.crashes_at_steps && self.phase == WorldPhase::Faults;
-        if may_crash && self.chance.below(12) == 0 {
+        if may_crash && self.rng.below(12) == 0 {
             let n = self.any_card();
-            self.doom(n);
+            self.plan_crash(n);
         }
     }
 }

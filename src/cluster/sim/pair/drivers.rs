@@ -1,7 +1,7 @@
 //! The active-only application of each card, and the hardware that they share (PROTOCOL AO, S54, V29).
 
 use crate::limits::ATTEND_REPORT_MS;
-use crate::sim::QUIET_US;
+use crate::sim::DRAIN_US;
 use crate::sim::checks::oracle::{Violation, ensure};
 use crate::sim::environment::node::NodeInput;
 use crate::sim::workload::plans::Action;
@@ -27,10 +27,10 @@ const STEP_US: u64 = 2 * ATTEND_REPORT_MS * MS;
 #[derive(Default)]
 pub(super) struct SimDriver {
     /// The process of the agent to which it has attached.
-    life: Option<u64>,
+    process: Option<u64>,
     /// The number of its tenure, and the end of its permit.
     tenure: Option<(u64, Timestamp)>,
-    owes_full: bool,
+    needs_full_apply: bool,
     owes_release: bool,
     hook: Option<RunningHook>,
     full_began_at: Option<u64>,
@@ -49,7 +49,7 @@ impl SimDriver {
     /// Returns how long a stop of the agent may have to wait for the driver.
     pub(super) fn rest_of_hook_us(&self, now: u64) -> u64 {
         let rest_us = self.hook.map_or(0, |hook| hook.ends_at.saturating_sub(now));
-        self.life.map_or(0, |_| rest_us.max(HOOK_US) + STEP_US)
+        self.process.map_or(0, |_| rest_us.max(HOOK_US) + STEP_US)
     }
 }
 
@@ -58,7 +58,7 @@ impl World {
     pub(in crate::sim) fn call_driver(&mut self, n: usize, call: &Hook) {
         let Hook::Role(order) = call else { return };
         if !matches!(order.step, RoleStep::Extend(_)) {
-            self.say(format_args!("{n} tells its driver {:?}", order.step));
+            self.trace(format_args!("{n} tells its driver {:?}", order.step));
         }
 
         let driver = &mut self.nodes[n].card.driver;
@@ -66,10 +66,10 @@ impl World {
             RoleStep::Standby => driver.owes_release |= driver.tenure.take().is_some(),
             RoleStep::Activate { tenure, until } => {
                 driver.tenure = Some((tenure, until));
-                driver.owes_full = true;
+                driver.needs_full_apply = true;
             }
             RoleStep::Extend(until) => driver.tenure = driver.tenure.map(|(it, _)| (it, until)),
-            RoleStep::Repeat => driver.owes_full = true,
+            RoleStep::Repeat => driver.needs_full_apply = true,
         }
     }
 
@@ -81,8 +81,8 @@ impl World {
     }
 
     /// Lets a driver take its next step. Like the libraries, it does nothing else while a hook runs.
-    pub(in crate::sim) fn drive(&mut self, n: usize) -> Result<(), Violation> {
-        let life = self.nodes[n].life.as_ref().map(|life| life.number);
+    pub(in crate::sim) fn step_driver(&mut self, n: usize) -> Result<(), Violation> {
+        let process = self.nodes[n].process.as_ref().map(|process| process.number);
         let driver = &mut self.nodes[n].card.driver;
         if !self.pair.has_drivers || driver.hook.is_some_and(|hook| hook.ends_at > self.time) {
             return Ok(());
@@ -90,25 +90,28 @@ impl World {
 
         let ended = driver.hook.take();
         driver.last_hook_ended_at = ended.map_or(driver.last_hook_ended_at, |hook| hook.ends_at);
-        if driver.life != life {
+        if driver.process != process {
             let last_hook_ended_at = driver.last_hook_ended_at;
-            *driver = SimDriver { life, last_hook_ended_at, ..SimDriver::default() };
-            self.give(n, NodeInput::Validator(DRIVER, ValidatorEvent::Present(registration())));
+            *driver = SimDriver { process, last_hook_ended_at, ..SimDriver::default() };
+            self.feed_input(
+                n,
+                NodeInput::Validator(DRIVER, ValidatorEvent::Present(registration())),
+            );
             return Ok(());
         }
 
         let ready = ended.and_then(|hook| hook.full_of).map(ValidatorEvent::Ready);
         let released = std::mem::take(&mut driver.owes_release).then_some(ValidatorEvent::Released);
-        let owes_full = driver.owes_full;
+        let needs_full_apply = driver.needs_full_apply;
         for event in ready.into_iter().chain(released) {
-            self.give(n, NodeInput::Validator(DRIVER, event));
+            self.feed_input(n, NodeInput::Validator(DRIVER, event));
         }
 
-        if !self.may_program(n) || !owes_full && self.chance.below(4) != 0 {
+        if !self.may_program(n) || !needs_full_apply && self.rng.below(4) != 0 {
             return Ok(());
         }
-        let hangs = self.phase == WorldPhase::Faults && self.chance.below(20) == 0;
-        let takes_us = if hangs { HUNG_HOOK_US } else { self.chance.below(HOOK_US) };
+        let hangs = self.phase == WorldPhase::Faults && self.rng.below(20) == 0;
+        let takes_us = if hangs { HUNG_HOOK_US } else { self.rng.below(HOOK_US) };
         self.begin_hook(n, takes_us)
     }
 
@@ -120,7 +123,9 @@ impl World {
 
     fn is_attached(&self, n: usize) -> bool {
         let node = &self.nodes[n];
-        node.life.as_ref().is_some_and(|life| node.card.driver.life == Some(life.number))
+        node.process
+            .as_ref()
+            .is_some_and(|process| node.card.driver.process == Some(process.number))
     }
 
     /// Checks that no other card programs, unless its hook hangs or its agent has crashed (S54).
@@ -134,7 +139,7 @@ impl World {
         }
 
         let driver = &mut self.nodes[n].card.driver;
-        let is_full = std::mem::take(&mut driver.owes_full);
+        let is_full = std::mem::take(&mut driver.needs_full_apply);
         if is_full {
             driver.full_began_at = Some(self.time);
         }
@@ -148,7 +153,7 @@ impl World {
 
     /// Waits until one card is active, and has applied everything after the last hook of any other (V29).
     pub(super) fn await_one_driver(&mut self) -> Result<(), Violation> {
-        self.await_that("V29", "one driver has the last word", QUIET_US, |world| {
+        self.await_until("V29", "one driver has the last word", DRAIN_US, |world| {
             let has_last_word = |n: usize| {
                 let mut others = (0..world.nodes.len()).filter(|other| *other != n);
                 let began_at = world.nodes[n].card.driver.full_began_at;
@@ -181,8 +186,8 @@ impl World {
 
         let partner = self.partner_of(leader);
         let to = Some(self.nodes[partner].name.clone());
-        self.command(leader, Action::Operate(ClusterRequest::TransferLeadership { to }))?;
-        self.await_that("V29", "the other driver begins", 2 * DEADLINE_MS * MS, |world| {
+        self.command(leader, Action::Admin(ClusterRequest::TransferLeadership { to }))?;
+        self.await_until("V29", "the other driver begins", 2 * DEADLINE_MS * MS, |world| {
             world.may_program(partner)
         })?;
         self.await_one_driver()

@@ -4,7 +4,7 @@ use super::PairEvent;
 use crate::limits::FENCE_RESULT_MS;
 use crate::rules::Rule;
 use crate::sim::checks::oracle::{Violation, ensure};
-use crate::sim::environment::node::Death;
+use crate::sim::environment::node::Crash;
 use crate::sim::world::{MS, World, WorldEvent, WorldPhase};
 use quorate_model::vip::fence::{FenceCommand, FenceId, FenceReport, FenceResult};
 
@@ -15,7 +15,7 @@ pub(super) const FENCE_US: u64 = 100 * MS;
 /// The fence of one card. A power failure clears it, but the end of the agent does not.
 #[derive(Default)]
 pub(in crate::sim) struct SimFence {
-    begun: Vec<FenceId>,
+    started_ids: Vec<FenceId>,
     last: Option<FenceResult>,
     pub(super) last_check: Option<FenceResult>,
 }
@@ -30,7 +30,7 @@ pub(in crate::sim) struct FenceReset {
 
 /// The course of one run, in microseconds from its beginning.
 #[derive(Debug)]
-struct FenceCourse {
+struct FenceTiming {
     reset_us: Option<u64>,
     end_us: u64,
     succeeds: bool,
@@ -53,83 +53,83 @@ impl World {
         order: &FenceCommand,
     ) -> Result<(), Violation> {
         let node = &mut self.nodes[n];
-        if node.card.fence.begun.contains(&order.id) {
+        if node.card.fence.started_ids.contains(&order.id) {
             return Ok(());
         }
-        node.card.fence.begun.push(order.id);
+        node.card.fence.started_ids.push(order.id);
 
-        ensure("S47", node.card.met_in == node.lives, || {
+        ensure("S47", node.card.connected_process == node.start_count, || {
             format!("{n} fences, but has not met its partner since its start")
         })?;
         ensure("S47", !self.pair.forbids_fence, || {
             format!("{n} fences a partner that has not failed")
         })?;
 
-        let course = self.fence_course(n);
-        self.say(format_args!("{n} fences {}: {course:?}", order.partner));
-        self.stay_busy(course.end_us.max(course.reset_us.unwrap_or_default()));
+        let timing = self.draw_fence_timing(n);
+        self.trace(format_args!("{n} fences {}: {timing:?}", order.partner));
+        self.stay_busy(timing.end_us.max(timing.reset_us.unwrap_or_default()));
         self.crash_at_step();
 
-        if let Some(reset_us) = course.reset_us {
-            let is_sent = self.chance.below(2) == 0;
+        if let Some(reset_us) = timing.reset_us {
+            let is_sent = self.rng.below(2) == 0;
             let reset = FenceReset { by: n, order: order.clone(), is_sent };
             self.after(reset_us, WorldEvent::Pair(PairEvent::Reset(reset)));
         }
 
-        let outcome = if course.succeeds { Ok(()) } else { Err("status 1".to_owned()) };
+        let outcome = if timing.succeeds { Ok(()) } else { Err("status 1".to_owned()) };
         let result = FenceResult { id: order.id, outcome };
-        self.after(course.end_us, WorldEvent::Pair(PairEvent::FenceEnded { node: n, result }));
+        self.after(timing.end_us, WorldEvent::Pair(PairEvent::FenceEnded { node: n, result }));
         Ok(())
     }
 
-    fn fence_course(&mut self, n: usize) -> FenceCourse {
-        let soon = self.chance.below(FENCE_US);
-        let slow = FENCE_US + self.chance.below(TIMEOUT_MS * MS - FENCE_US);
+    fn draw_fence_timing(&mut self, n: usize) -> FenceTiming {
+        let soon = self.rng.below(FENCE_US);
+        let slow = FENCE_US + self.rng.below(TIMEOUT_MS * MS - FENCE_US);
         let late = (TIMEOUT_MS + FENCE_RESULT_MS) * MS + 2 * slow;
-        let course = |reset_us, end_us, succeeds| FenceCourse { reset_us, end_us, succeeds };
+        let timing = |reset_us, end_us, succeeds| FenceTiming { reset_us, end_us, succeeds };
 
         if self.has_lying_fence() {
-            return course(None, soon, true);
+            return timing(None, soon, true);
         }
         if !self.rules.hold(Rule::FenceResets) {
             // The signal passes on when its card is dead.
-            if self.nodes[self.pair.master].life.is_none() {
+            if self.nodes[self.pair.master].process.is_none() {
                 self.pair.master = n;
             }
-            return course(None, soon, self.pair.master == n);
+            return timing(None, soon, self.pair.master == n);
         }
         if !self.pair.has_bad_fences || self.phase != WorldPhase::Faults {
-            return course(Some(soon), soon, true);
+            return timing(Some(soon), soon, true);
         }
 
-        match self.chance.below(16) {
+        match self.rng.below(16) {
             // Meanwhile, the partner begins its own fence.
-            0..3 => course(Some(slow), slow, true),
+            0..3 => timing(Some(slow), slow, true),
             // Meanwhile, the partner starts again.
-            3..6 => course(Some(soon), slow, true),
-            6 | 7 => course(None, soon, false),
-            8 => course(None, TIMEOUT_MS * MS, false),
-            9 => course(Some(soon), late, true),
-            10 => course(Some(soon), soon, false),
-            11 => course(Some(slow), soon, false),
-            _ => course(Some(soon), soon, true),
+            3..6 => timing(Some(soon), slow, true),
+            6 | 7 => timing(None, soon, false),
+            8 => timing(None, TIMEOUT_MS * MS, false),
+            9 => timing(Some(soon), late, true),
+            10 => timing(Some(soon), soon, false),
+            11 => timing(Some(slow), soon, false),
+            _ => timing(Some(soon), soon, true),
         }
     }
 
     pub(super) fn reset_card(&mut self, reset: FenceReset) -> Result<(), Violation> {
-        let still_runs = self.nodes[reset.by].card.fence.begun.contains(&reset.order.id);
+        let still_runs = self.nodes[reset.by].card.fence.started_ids.contains(&reset.order.id);
         let target = self.nodes.iter().rposition(|node| node.name == reset.order.partner);
         let Some(n) = target.filter(|_| still_runs || reset.is_sent) else { return Ok(()) };
 
-        self.say(format_args!("{} resets {n}", reset.by));
+        self.trace(format_args!("{} resets {n}", reset.by));
         self.lose_power(n);
-        let death = self.draw_death();
-        self.kill(n, Death { power: true, ..death })
+        let crash = self.draw_crash();
+        self.kill(n, Crash { is_power_loss: true, ..crash })
     }
 
     pub(super) fn end_fence(&mut self, n: usize, result: FenceResult) {
-        if self.nodes[n].card.fence.begun.contains(&result.id) {
-            self.say(format_args!("the fence of {n} ends: {:?}", result.outcome));
+        if self.nodes[n].card.fence.started_ids.contains(&result.id) {
+            self.trace(format_args!("the fence of {n} ends: {:?}", result.outcome));
             self.oracle.counts.failed_fences += u64::from(result.outcome.is_err());
             self.nodes[n].card.fence.last = Some(result);
         }

@@ -4,11 +4,11 @@ use super::fence::TIMEOUT_MS;
 use crate::agent::effects::NextStart;
 use crate::limits::{ABSENCE_CHECK_PAUSE_MS, TAKEOVER_WAIT_MS};
 use crate::sim::checks::oracle::{Violation, ensure};
-use crate::sim::environment::node::Death;
-use crate::sim::model::Spot;
+use crate::sim::environment::node::Crash;
+use crate::sim::model::EditTarget;
 use crate::sim::workload::plans::Action;
 use crate::sim::world::{MS, World};
-use crate::sim::{HEALED_US, QUIET_US};
+use crate::sim::{DRAIN_US, RECOVERY_US};
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::vip::fence::{AbsenceReport, FenceCommand, FenceReport, FenceResult};
 
@@ -30,7 +30,7 @@ impl World {
     /// Looks at the presence line of the other slot.
     pub(in crate::sim) fn check_absence(&mut self, n: usize, order: &FenceCommand) {
         let partner = self.nodes.iter().rfind(|node| node.name == order.partner);
-        let is_absent = partner.is_none_or(|node| node.card.is_pulled || node.is_gone);
+        let is_absent = partner.is_none_or(|node| node.card.is_out || node.is_gone);
 
         let outcome = if is_absent { Ok(()) } else { Err("the other slot has a card".to_owned()) };
         self.nodes[n].card.fence.last_check = Some(FenceResult { id: order.id, outcome });
@@ -41,12 +41,12 @@ impl World {
         self.await_armed()?;
         let n = self.any_card();
         let partner = self.partner_of(n);
-        self.nodes[partner].card.is_pulled = true;
+        self.nodes[partner].card.is_out = true;
         self.cut_power(Unsynced::Lost)?;
 
         self.run_until(self.time + WAIT_MS * MS * 9 / 10)?;
         self.check_no_takeover(&[n], "has not waited for its partner")?;
-        self.await_that("V30", "the card takes over", DECISION_US, |world| {
+        self.await_until("V30", "the card takes over", DECISION_US, |world| {
             world.nodes[n].next_start.is_some()
         })?;
 
@@ -60,7 +60,7 @@ impl World {
     /// Lets both cards return from a power cut, but not the link between them.
     pub(in crate::sim) fn start_without_link(&mut self, leader: usize) -> Result<(), Violation> {
         // A card without a configuration never takes over.
-        self.run_plan(leader, vec![Action::Edit(Spot::Leaf(0))])?;
+        self.run_plan(leader, vec![Action::Edit(EditTarget::Leaf(0))])?;
         self.await_armed()?;
         let partner = self.partner_of(leader);
         self.cut_power(Unsynced::Lost)?;
@@ -76,35 +76,37 @@ impl World {
         self.await_armed()?;
         let laggard = self.partner_of(leader);
         if self.seed.is_multiple_of(3) {
-            return self.start_in_vain(laggard, "is empty");
+            return self.start_and_expect_wait(laggard, "is empty");
         }
 
-        self.run_plan(leader, vec![Action::Edit(Spot::Leaf(0))])?;
+        self.run_plan(leader, vec![Action::Edit(EditTarget::Leaf(0))])?;
         self.resume_clients()?;
         self.crash_card(laggard)?;
-        self.run_until(self.time + HEALED_US)?;
+        self.run_until(self.time + RECOVERY_US)?;
 
         // The card gets the entries that it has missed, but its `NodeUp` does not reach the leader.
         self.insert_card(laggard)?;
-        let end = self.time + QUIET_US;
+        let end = self.time + DRAIN_US;
         while !self.knows_of_gap(laggard) {
             ensure("V25", self.time < end, || "the card does not learn of its gap".to_owned())?;
             self.delay_bulk(laggard, leader, self.time + 1_000 * MS);
             self.run_until(self.time + MS / 20)?;
         }
-        self.start_in_vain(laggard, "was catching up")
+        self.start_and_expect_wait(laggard, "was catching up")
     }
 
     fn knows_of_gap(&self, n: usize) -> bool {
         let node = &self.nodes[n];
-        let seen = node.life.as_ref().map(|life| life.agent.inspect());
-        seen.is_some_and(|seen| seen.state.member(node.incarnation).is_some_and(|own| !own.is_up))
+        let inspection = node.process.as_ref().map(|process| process.agent.inspect());
+        inspection.is_some_and(|inspection| {
+            inspection.state.member(node.incarnation).is_some_and(|own| !own.is_up)
+        })
     }
 
     /// Cuts the power, and lets a card return that must wait for its partner.
-    fn start_in_vain(&mut self, n: usize, why: &str) -> Result<(), Violation> {
+    fn start_and_expect_wait(&mut self, n: usize, why: &str) -> Result<(), Violation> {
         let partner = self.partner_of(n);
-        self.nodes[partner].card.is_pulled = true;
+        self.nodes[partner].card.is_out = true;
         self.cut_power(Unsynced::Kept)?;
 
         self.run_until(self.time + DECISION_US)?;
@@ -116,7 +118,7 @@ impl World {
     fn cut_power(&mut self, unsynced: Unsynced) -> Result<(), Violation> {
         self.pair.has_absence_check = true;
         for n in self.members() {
-            self.kill(n, Death { unsynced, power: true, down_us: MS })?;
+            self.kill(n, Crash { unsynced, is_power_loss: true, down_us: MS })?;
         }
         Ok(())
     }

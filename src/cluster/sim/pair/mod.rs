@@ -12,15 +12,15 @@ mod steps;
 
 use super::checks::oracle::Violation;
 use super::environment::network::NetworkQuality;
-use super::environment::node::{Death, NodeInput};
-use super::scripted::virtual_ip::SimAttendant;
+use super::environment::node::{Crash, NodeInput};
+use super::scripted::virtual_ip::SimVipHelper;
 use super::workload::applications::ApplicationMix;
 use super::world::{MS, World, WorldEvent, WorldPhase};
-use super::{CALM_US, QUIET_US};
+use super::{DRAIN_US, WARM_UP_US};
 use crate::limits::GIVE_UP_VOTE_MS;
 use crate::raft::LogPosition;
 use crate::storage::simulated_disk::Unsynced;
-use checks::CardStanding;
+use checks::CardStatus;
 use drivers::SimDriver;
 use fence::{FenceReset, SimFence};
 use quorate_model::vip::fence::FenceResult;
@@ -61,20 +61,20 @@ pub(super) struct SimPair {
 #[derive(Default)]
 pub(super) struct SimCard {
     /// True if it is out of its slot, and does not start.
-    pub(super) is_pulled: bool,
+    pub(super) is_out: bool,
     /// The last entry that it has committed after a fence.
-    pub(super) forced: Option<LogPosition>,
+    pub(super) forced_entry: Option<LogPosition>,
     pub(super) fence: SimFence,
     driver: SimDriver,
     /// Its last process that was connected to another member.
-    met_in: u64,
-    status: CardStanding,
+    connected_process: u64,
+    status: CardStatus,
 }
 
 impl SimCard {
     /// Records that the new agent runs in the process of the last one.
     pub(super) fn stay_in_process(&mut self) {
-        self.met_in += 1;
+        self.connected_process += 1;
     }
 }
 
@@ -85,7 +85,7 @@ pub(super) enum PairEvent {
     /// A process that was asked to end looks whether it may.
     Stopping {
         node: usize,
-        life: u64,
+        process: u64,
         deadline: u64,
     },
     Reset(FenceReset),
@@ -97,35 +97,35 @@ pub(super) enum PairEvent {
 
 impl World {
     /// Runs all phases.
-    pub(super) fn live_pair(&mut self) -> Result<(), Violation> {
+    pub(super) fn run_pair(&mut self) -> Result<(), Violation> {
         self.make_pair();
         self.pair.has_drivers = self.seed.is_multiple_of(4);
-        self.pair.has_bad_fences = self.chance.below(4) != 0;
-        self.pair.crashes_at_steps = self.chance.below(2) == 0;
+        self.pair.has_bad_fences = self.rng.below(4) != 0;
+        self.pair.crashes_at_steps = self.rng.below(2) == 0;
         for n in self.members() {
             self.start(n)?;
         }
         self.wake_clients();
-        self.run_until(CALM_US)?;
+        self.run_until(WARM_UP_US)?;
 
         // Each card finds the new models at its next start, so the switch comes amid faults.
-        let has_new_models = self.has_plain_data() && self.chance.below(6) == 0;
+        let has_new_models = self.has_plain_data() && self.rng.below(6) == 0;
         for node in &mut self.nodes {
             node.models.is_upgraded = has_new_models;
         }
         self.pair.has_absence_check = self.pair.has_drivers;
-        self.suffer_faults()?;
+        self.run_fault_phase()?;
         self.pair.has_absence_check = false;
 
         if has_new_models {
             self.install_models()?;
         } else if self.has_plain_data() {
-            self.take_steps()?;
+            self.run_single_events()?;
         }
 
-        self.come_to_rest()?;
+        self.quiesce()?;
         if self.profile.has_views {
-            self.settle_views()?;
+            self.repair_views()?;
         }
         self.await_armed()?;
         self.wait_for_holder()?;
@@ -133,7 +133,7 @@ impl World {
         self.converge()?;
         self.wait_for_applications()?;
         self.await_one_driver()?;
-        self.oracle.conclude()?;
+        self.oracle.check_at_end()?;
 
         if self.pair.has_drivers { self.start_one_card() } else { Ok(()) }
     }
@@ -142,12 +142,12 @@ impl World {
     pub(super) fn make_pair(&mut self) {
         self.pair.is_on = true;
         self.pair.has_setting = true;
-        self.profile.is_growing = false;
-        self.profile.is_wired = false;
-        self.profile.has_roles = false;
-        self.profile.operations = self.profile.operations.clamp(2, 10);
-        self.profile.pace = 1 + self.chance.below(4);
-        self.faults.every_us = 300 * MS + self.chance.below(3_000 * MS);
+        self.profile.changes_members = false;
+        self.profile.has_managed_links = false;
+        self.profile.has_witness = false;
+        self.profile.admin_rate = self.profile.admin_rate.clamp(2, 10);
+        self.profile.slowdown = 1 + self.rng.below(4);
+        self.faults.interval_us = 300 * MS + self.rng.below(3_000 * MS);
 
         for n in self.members() {
             self.equip_card(n);
@@ -157,14 +157,14 @@ impl World {
     /// Starts `quorate attend` on a new card.
     pub(super) fn equip_card(&mut self, n: usize) {
         if self.pair.is_on {
-            self.attendants.push(SimAttendant::default());
-            self.after(0, WorldEvent::Attend(n));
+            self.vip_helpers.push(SimVipHelper::default());
+            self.after(0, WorldEvent::VipHelperTick(n));
         }
     }
 
     /// Returns whether changes depend neither on applications nor on node-local data.
     fn has_plain_data(&self) -> bool {
-        self.profile.cast == ApplicationMix::Nobody && !self.profile.has_views
+        self.profile.app_mix == ApplicationMix::Absent && !self.profile.has_views
     }
 
     fn wake_clients(&mut self) {
@@ -174,23 +174,23 @@ impl World {
     }
 
     /// Lets faults happen for a while, and waits until the pair has recovered.
-    fn suffer_faults(&mut self) -> Result<(), Violation> {
+    fn run_fault_phase(&mut self) -> Result<(), Violation> {
         self.after(0, WorldEvent::Fault);
         self.after(0, WorldEvent::Pair(PairEvent::Fault));
-        let trouble = 10_000 * MS + self.chance.below(20_000 * MS);
-        self.run_until(self.time + trouble)?;
+        let faults_us = 10_000 * MS + self.rng.below(20_000 * MS);
+        self.run_until(self.time + faults_us)?;
 
-        self.phase = WorldPhase::Quiet;
+        self.phase = WorldPhase::Draining;
         self.heal()?;
         self.stay_busy(AFTERMATH_US);
-        self.await_that("V25", "the fences end", QUIET_US, |world| {
+        self.await_until("V25", "the fences end", DRAIN_US, |world| {
             world.time >= world.pair.busy_until
         })?;
-        self.come_to_rest()?;
+        self.quiesce()?;
         self.await_armed()?;
 
-        self.network.weather = NetworkQuality::CALM;
-        self.profile.refusals = 0;
+        self.network.quality = NetworkQuality::CALM;
+        self.profile.refusal_rate = 0;
         Ok(())
     }
 
@@ -201,7 +201,9 @@ impl World {
     pub(super) fn pair_event(&mut self, event: PairEvent) -> Result<(), Violation> {
         match event {
             PairEvent::Fault => self.fault_of_pair(),
-            PairEvent::Stopping { node, life, deadline } => self.try_to_end(node, life, deadline),
+            PairEvent::Stopping { node, process, deadline } => {
+                self.try_to_end(node, process, deadline)
+            }
             PairEvent::Reset(reset) => self.reset_card(reset),
             PairEvent::FenceEnded { node, result } => {
                 self.end_fence(node, result);
@@ -214,18 +216,18 @@ impl World {
         if self.phase != WorldPhase::Faults {
             return Ok(());
         }
-        let wait = self.chance.below(6 * self.faults.every_us);
+        let wait = self.rng.below(6 * self.faults.interval_us);
         self.after(wait, WorldEvent::Pair(PairEvent::Fault));
 
         let n = self.any_card();
-        match self.chance.below(8) {
+        match self.rng.below(8) {
             0..4 => self.stop_card(n),
             4 => {
                 self.stop_card(n);
                 self.stop_card(self.partner_of(n));
             }
             5 => {
-                let takes = self.chance.below(1_000 * MS);
+                let takes = self.rng.below(1_000 * MS);
                 self.delay_bulk(n, self.partner_of(n), self.time + takes);
             }
             _ => {
@@ -238,37 +240,40 @@ impl World {
 
     /// Asks the process of a card to end, as SIGTERM does (P1).
     fn stop_card(&mut self, n: usize) {
-        self.say(format_args!("{n} is asked to stop"));
-        self.give(n, NodeInput::PrepareToEnd);
-        self.look_at_stop_soon(n, self.time + GIVE_UP_VOTE_MS * MS);
+        self.trace(format_args!("{n} is asked to stop"));
+        self.feed_input(n, NodeInput::PrepareToEnd);
+        self.poll_stop_soon(n, self.time + GIVE_UP_VOTE_MS * MS);
     }
 
-    fn look_at_stop_soon(&mut self, n: usize, deadline: u64) {
-        self.for_life(n, 2 * MS, |node, life| {
-            WorldEvent::Pair(PairEvent::Stopping { node, life, deadline })
+    fn poll_stop_soon(&mut self, n: usize, deadline: u64) {
+        self.for_process(n, 2 * MS, |node, process| {
+            WorldEvent::Pair(PairEvent::Stopping { node, process, deadline })
         });
     }
 
     fn try_to_end(&mut self, n: usize, number: u64, deadline: u64) -> Result<(), Violation> {
-        let Some(life) = self.nodes[n].life.as_ref().filter(|life| life.number == number) else {
+        let Some(process) =
+            self.nodes[n].process.as_ref().filter(|process| process.number == number)
+        else {
             return Ok(());
         };
 
-        let is_idle = life.course.is_none() && life.inbox.is_empty();
-        let may_end = is_idle && life.agent.may_shut_down() && !life.agent.owes_hook_release();
+        let is_idle = process.runner.is_none() && process.inbox.is_empty();
+        let may_end =
+            is_idle && process.agent.may_shut_down() && !process.agent.owes_hook_release();
         if !may_end && self.time < deadline {
-            self.look_at_stop_soon(n, deadline);
+            self.poll_stop_soon(n, deadline);
             return Ok(());
         }
 
         self.oracle.counts.stops += 1;
-        let down_us = self.chance.below(1_500 * MS);
-        self.kill(n, Death { unsynced: Unsynced::Kept, power: false, down_us })
+        let down_us = self.rng.below(1_500 * MS);
+        self.kill(n, Crash { unsynced: Unsynced::Kept, is_power_loss: false, down_us })
     }
 
     fn any_card(&mut self) -> usize {
         let members = self.members();
-        members[self.chance.index_below(members.len())]
+        members[self.rng.index_below(members.len())]
     }
 
     fn partner_of(&self, n: usize) -> usize {
@@ -276,7 +281,7 @@ impl World {
     }
 
     /// Runs until a condition holds. If that takes too long, the property is violated.
-    fn await_that(
+    fn await_until(
         &mut self,
         property: &'static str,
         what: &str,
@@ -297,7 +302,7 @@ impl World {
 
     /// Waits until there are two cards, which serve, vote and are armed (V25).
     fn await_armed(&mut self) -> Result<(), Violation> {
-        self.await_that("V25", "both cards vote and are armed", QUIET_US, |world| {
+        self.await_until("V25", "both cards vote and are armed", DRAIN_US, |world| {
             let is_armed = |n: &usize| world.nodes[*n].card.status.is_armed;
             world.all_vote(2) && world.members().iter().all(is_armed)
         })
@@ -307,13 +312,14 @@ impl World {
     fn all_vote(&self, count: usize) -> bool {
         let votes = |n: &usize| {
             let node = &self.nodes[*n];
-            node.life.as_ref().is_some_and(|life| life.ready) && node.card.status.voters == count
+            node.process.as_ref().is_some_and(|process| process.ready)
+                && node.card.status.voters == count
         };
         let members = self.members();
         members.len() == count && members.iter().all(votes)
     }
 
-    fn decides_alone(&self, n: usize) -> bool {
-        self.nodes[n].card.status.is_alone && self.nodes[n].decides()
+    fn is_sole_leader(&self, n: usize) -> bool {
+        self.nodes[n].card.status.is_sole_voter && self.nodes[n].is_active_leader()
     }
 }

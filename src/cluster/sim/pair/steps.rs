@@ -5,10 +5,10 @@ use crate::agent::event::SessionEvent;
 use crate::limits::SWITCH_SILENCE_MS;
 use crate::replication::message::Invitee;
 use crate::sim::checks::oracle::{Violation, ensure};
-use crate::sim::environment::node::{Death, Node};
+use crate::sim::environment::node::{Crash, Node};
 use crate::sim::workload::plans::Action;
 use crate::sim::world::{MS, World, WorldPhase};
-use crate::sim::{PROBE_US, QUIET_US};
+use crate::sim::{DRAIN_US, PROBE_WAIT_US};
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::base::cluster::policy::Policy;
 use quorate_model::request::operations::ClusterRequest;
@@ -23,7 +23,7 @@ const JOIN_ATTEMPTS: usize = 6;
 
 impl World {
     /// Lets a card crash, and then one other event happen.
-    pub(super) fn take_steps(&mut self) -> Result<(), Violation> {
+    pub(super) fn run_single_events(&mut self) -> Result<(), Violation> {
         // The policy `fully-synchronous` would wait for the absent card.
         let n = self.any_card();
         self.command(n, Action::Policy(Policy::default()))?;
@@ -34,7 +34,7 @@ impl World {
         self.await_armed()?;
 
         let n = self.any_card();
-        match self.chance.below(7) {
+        match self.rng.below(7) {
             0 => self.replace_card(n),
             1 => self.fill_disk(n),
             2 => self.test_fence(n),
@@ -59,23 +59,26 @@ impl World {
         self.phase = WorldPhase::Healed;
         self.wake_clients();
 
-        let wait = self.chance.below(500 * MS);
+        let wait = self.rng.below(500 * MS);
         self.run_until(self.time + wait)
     }
 
     /// Crashes a card, and keeps it off. Its partner must write, and have the address (V24).
     pub(super) fn crash_card(&mut self, n: usize) -> Result<(), Violation> {
         let survivor = self.partner_of(n);
-        self.nodes[n].card.is_pulled = true;
-        self.doom(n);
-        self.await_that("V24", "the card ends", QUIET_US, |world| world.nodes[n].life.is_none())?;
+        self.nodes[n].card.is_out = true;
+        self.plan_crash(n);
+        self.await_until("V24", "the card ends", DRAIN_US, |world| {
+            world.nodes[n].process.is_none()
+        })?;
 
-        self.await_that(
+        self.await_until(
             "V24",
             "the survivor decides, and has the address",
             FAILOVER_US,
             |world| {
-                world.decides_alone(survivor) && world.attendants[survivor].gone_at > world.time
+                world.is_sole_leader(survivor)
+                    && world.vip_helpers[survivor].expires_at > world.time
             },
         )?;
         self.await_one_driver()?;
@@ -84,21 +87,23 @@ impl World {
 
     fn await_write(&mut self) -> Result<(), Violation> {
         let revision = self.oracle.history.last_state().revision;
-        self.await_that("V24", "a new change is acknowledged", PROBE_US, |world| {
+        self.await_until("V24", "a new change is acknowledged", PROBE_WAIT_US, |world| {
             world.oracle.acknowledged > revision
         })
     }
 
     pub(super) fn insert_card(&mut self, n: usize) -> Result<(), Violation> {
-        self.nodes[n].card.is_pulled = false;
+        self.nodes[n].card.is_out = false;
         self.start(n)
     }
 
     /// Stops a card, and keeps it off.
     pub(super) fn pull_card(&mut self, n: usize, within_us: u64) -> Result<(), Violation> {
-        self.nodes[n].card.is_pulled = true;
+        self.nodes[n].card.is_out = true;
         self.stop_card(n);
-        self.await_that("V24", "the card stops", within_us, |world| world.nodes[n].life.is_none())
+        self.await_until("V24", "the card stops", within_us, |world| {
+            world.nodes[n].process.is_none()
+        })
     }
 
     /// Destroys a card with its disk. An empty one takes its place (P5).
@@ -120,8 +125,8 @@ impl World {
         let n = self.nodes.len();
         for _ in 0..JOIN_ATTEMPTS {
             // The wall clocks differ by years, so a token of another member may have expired.
-            let member = self.nodes.iter().position(Node::decides).unwrap_or_default();
-            let secret = u128::from(self.chance.next()).to_le_bytes();
+            let member = self.nodes.iter().position(Node::is_active_leader).unwrap_or_default();
+            let secret = u128::from(self.rng.next()).to_le_bytes();
             let address = format!("node-{n}:1");
             let invitee = Invitee { name: name.to_owned(), address, is_seed: true };
             self.forward_for_node(
@@ -143,20 +148,23 @@ impl World {
     /// Fills the disk of a card. Once the card notices that, its partner must go on alone (P1).
     fn fill_disk(&mut self, n: usize) -> Result<(), Violation> {
         let partner = self.partner_of(n);
-        self.say(format_args!("{n} has a full disk"));
+        self.trace(format_args!("{n} has a full disk"));
         self.nodes[n].disk.limit(Some(self.nodes[n].disk.used()));
 
         let has_space = |world: &Self| {
-            world.nodes[n].life.as_ref().is_some_and(|life| !life.agent.free_space().is_full())
+            world.nodes[n]
+                .process
+                .as_ref()
+                .is_some_and(|process| !process.agent.free_space().is_full())
         };
-        let end = self.time + PROBE_US;
+        let end = self.time + PROBE_WAIT_US;
         while has_space(self) && self.time < end {
             self.run_until(self.time + 20 * MS)?;
         }
 
         if !has_space(self) {
-            self.await_that("V24", "the card with space decides alone", PROBE_US, |world| {
-                world.decides_alone(partner)
+            self.await_until("V24", "the card with space decides alone", PROBE_WAIT_US, |world| {
+                world.is_sole_leader(partner)
             })?;
             self.await_write()?;
         }
@@ -167,11 +175,11 @@ impl World {
     /// Tests the fence of a card, which must reset the partner without a failover (P9).
     fn test_fence(&mut self, n: usize) -> Result<(), Violation> {
         let partner = self.partner_of(n);
-        let life = self.nodes[partner].lives;
+        let process = self.nodes[partner].start_count;
         let failovers = self.oracle.counts.failovers;
 
-        let has_passed = self.command(n, Action::Operate(ClusterRequest::TestFence))?;
-        let is_reset = !self.lives(partner, life);
+        let has_passed = self.command(n, Action::Admin(ClusterRequest::TestFence))?;
+        let is_reset = !self.is_running(partner, process);
         ensure("V25", has_passed && is_reset && self.oracle.counts.failovers == failovers, || {
             format!("the test of the fence of {n}: passed {has_passed}, reset {is_reset}")
         })
@@ -189,22 +197,22 @@ impl World {
         self.install_in_turn(first)?;
 
         // Locks would delay the switch.
-        self.phase = WorldPhase::Quiet;
-        self.await_that("V14", "a card starts with the new models", 2 * QUIET_US, |world| {
+        self.phase = WorldPhase::Draining;
+        self.await_until("V14", "a card starts with the new models", 2 * DRAIN_US, |world| {
             world.members().iter().any(|n| world.has_switched(*n))
         })?;
-        let wait = self.chance.below(100 * MS);
+        let wait = self.rng.below(100 * MS);
         self.run_until(self.time + wait)?;
 
         let n = self.any_card();
         let survivor = self.partner_of(n);
-        self.nodes[n].card.is_pulled = true;
-        self.kill(n, Death { unsynced: Unsynced::Lost, power: true, down_us: 0 })?;
+        self.nodes[n].card.is_out = true;
+        self.kill(n, Crash { unsynced: Unsynced::Lost, is_power_loss: true, down_us: 0 })?;
 
         // The survivor waits twice as long as its own start has taken.
         let within_us = SWITCH_SILENCE_MS * MS + FAILOVER_US + 10_000 * MS;
-        self.await_that("V24", "the survivor of a switch decides", within_us, |world| {
-            world.decides_alone(survivor)
+        self.await_until("V24", "the survivor of a switch decides", within_us, |world| {
+            world.is_sole_leader(survivor)
         })?;
         self.insert_card(n)?;
         self.await_switch()
@@ -215,7 +223,7 @@ impl World {
             self.await_armed()?;
             let hook_us = self.nodes[n].card.driver.rest_of_hook_us(self.time);
             self.pull_card(n, STOP_US + hook_us)?;
-            ensure("V24", self.decides_alone(self.partner_of(n)), || {
+            ensure("V24", self.is_sole_leader(self.partner_of(n)), || {
                 format!("{n} has stopped, but its partner does not decide alone")
             })?;
 
@@ -229,7 +237,7 @@ impl World {
     /// Restarts both cards, in case no fault has done so, and waits for the switch.
     pub(super) fn install_models(&mut self) -> Result<(), Violation> {
         for n in self.members() {
-            self.pull_card(n, QUIET_US)?;
+            self.pull_card(n, DRAIN_US)?;
             self.insert_card(n)?;
             self.await_armed()?;
         }
@@ -239,9 +247,9 @@ impl World {
     fn await_switch(&mut self) -> Result<(), Violation> {
         // Locks would delay the switch.
         self.run_until(self.time + 500 * MS)?;
-        self.phase = WorldPhase::Quiet;
+        self.phase = WorldPhase::Draining;
 
-        self.await_that("V14", "the new models are in force", 2 * QUIET_US, |world| {
+        self.await_until("V14", "the new models are in force", 2 * DRAIN_US, |world| {
             world.oracle.history.last_state().schema_id == world.model.next_schema.schema_id
         })
     }
@@ -254,11 +262,14 @@ impl World {
 
         self.restart_with_setting(false)?;
         self.try_to_join("third")?;
-        self.await_that("V25", "three members vote", QUIET_US, |world| world.all_vote(3))?;
+        self.await_until("V25", "three members vote", DRAIN_US, |world| world.all_vote(3))?;
 
         let leaver = self.any_card();
-        self.command(self.partner_of(leaver), Action::Expel(self.nodes[leaver].name.clone()))?;
-        self.come_to_rest()?;
+        self.command(
+            self.partner_of(leaver),
+            Action::RemoveMember(self.nodes[leaver].name.clone()),
+        )?;
+        self.quiesce()?;
         self.resume_clients()?;
         self.restart_with_setting(true)?;
         self.await_armed()?;
@@ -272,10 +283,10 @@ impl World {
     fn restart_with_setting(&mut self, has_setting: bool) -> Result<(), Violation> {
         self.pair.has_setting = has_setting;
         for n in self.members() {
-            self.pull_card(n, QUIET_US)?;
+            self.pull_card(n, DRAIN_US)?;
             self.run_until(self.time + FAILOVER_US)?;
             self.insert_card(n)?;
-            self.await_that("V25", "both members vote", QUIET_US, |world| world.all_vote(2))?;
+            self.await_until("V25", "both members vote", DRAIN_US, |world| world.all_vote(2))?;
         }
         Ok(())
     }

@@ -1,10 +1,10 @@
 //! The scenarios in which a follower has committed an entry before its leader (PROTOCOL ST).
 
-use super::scenarios::{DELAY_US, EXCHANGE_US, SPOT};
+use super::scenarios::{DELAY_US, EXCHANGE_US, TARGET};
 use crate::limits::{ACK_REPORT_MS, ACK_TIMEOUT_MS};
 use crate::replication::message::FreeSpace;
 use crate::sim::checks::oracle::{Violation, ensure};
-use crate::sim::model::Spot;
+use crate::sim::model::EditTarget;
 use crate::sim::workload::plans::Action;
 use crate::sim::workload::reads::LinearizableReads;
 use crate::sim::world::{MS, World};
@@ -21,7 +21,7 @@ impl World {
         self.edit_unacknowledged(leader, follower, 5 * EXCHANGE_US)?;
 
         self.linearizable_reads = LinearizableReads::All;
-        self.complete(leader, Action::Read)
+        self.run_action(leader, Action::Read)
     }
 
     /// Lets the time of F21 pass at an origin whose leader has not committed its change, and keeps its lease.
@@ -30,12 +30,12 @@ impl World {
         let other = self.node_after(origin);
         let node = &mut self.nodes[other];
         node.disk.limit(Some(node.disk.used()));
-        node.life.as_mut().expect("the node runs").agent.set_free_space(FreeSpace::NONE);
+        node.process.as_mut().expect("the node runs").agent.set_free_space(FreeSpace::NONE);
 
         let wait_us = (ACK_TIMEOUT_MS + ACK_REPORT_MS) * MS + EXCHANGE_US;
         self.edit_unacknowledged(leader, origin, wait_us + DELAY_US)?;
         self.run_until(self.time + wait_us)?;
-        self.complete(leader, Action::Read)?;
+        self.run_action(leader, Action::Read)?;
         self.heal()
     }
 
@@ -46,7 +46,7 @@ impl World {
         self.delay_bulk(leader, other, self.time + DELAY_US);
 
         self.lose_raft_messages(origin, leader, self.time + EXCHANGE_US);
-        self.send_client(1, origin, vec![Action::Edit(SPOT)]);
+        self.send_client(1, origin, vec![Action::Edit(TARGET)]);
         self.run_until(self.time + EXCHANGE_US)?;
 
         let last = self.nodes[origin].applied;
@@ -65,10 +65,10 @@ impl World {
             self.delay_bulk(leader, member, self.time + long_us);
         }
 
-        self.propose_edit(0, Spot::Leaf(1), follower, leader)?;
+        self.propose_edit(0, EditTarget::Leaf(1), follower, leader)?;
         self.run_until(self.time + FLUSH_US)?;
         let usual_us = std::mem::replace(&mut self.nodes[leader].flush_us, long_us);
-        self.propose_edit(1, SPOT, other, leader)?;
+        self.propose_edit(1, TARGET, other, leader)?;
 
         let links = [(leader, follower), (leader, other), (follower, leader), (other, leader)];
         self.cut(&links, long_us, false);
@@ -81,15 +81,16 @@ impl World {
     fn propose_edit(
         &mut self,
         c: usize,
-        spot: Spot,
+        target: EditTarget,
         origin: usize,
         leader: usize,
     ) -> Result<(), Violation> {
-        let last =
-            |world: &Self| world.nodes[leader].life.as_ref().map(|life| life.agent.inspect().last);
+        let last = |world: &Self| {
+            world.nodes[leader].process.as_ref().map(|process| process.agent.inspect().last)
+        };
         let (before, end) = (last(self), self.time + DELAY_US);
 
-        self.send_client(c, origin, vec![Action::Edit(spot)]);
+        self.send_client(c, origin, vec![Action::Edit(target)]);
         while last(self) == before {
             ensure("V2", self.time < end, || "the leader proposes nothing".to_owned())?;
             self.run_until(self.time + MS / 20)?;
@@ -108,7 +109,7 @@ impl World {
         self.nodes[leader].flush_us = MS;
         self.nodes[follower].flush_us = FLUSH_US;
 
-        self.propose_edit(1, SPOT, follower, leader)?;
+        self.propose_edit(1, TARGET, follower, leader)?;
         self.cut(&[(follower, leader)], cut_us, false);
         self.run_until(self.time + 2 * FLUSH_US)?;
         for (node, flush_us) in self.nodes.iter_mut().zip(usual) {

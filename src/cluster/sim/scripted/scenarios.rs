@@ -8,20 +8,20 @@ use crate::limits::{KEEPALIVE_MS, TRANSFER_COOLDOWN_MS};
 use crate::rules::Rule;
 use crate::sim::checks::oracle::{Violation, ensure};
 use crate::sim::environment::network::NetworkQuality;
-use crate::sim::environment::node::{Death, Node};
-use crate::sim::model::Spot;
+use crate::sim::environment::node::{Crash, Node};
+use crate::sim::model::EditTarget;
 use crate::sim::run_profile::RunProfile;
 use crate::sim::workload::applications::ApplicationMix;
 use crate::sim::workload::node_local_data::{ViewAction, remove};
 use crate::sim::workload::plans::Action;
 use crate::sim::world::{MS, World, WorldPhase};
-use crate::sim::{CALM_US, QUIET_US};
+use crate::sim::{DRAIN_US, WARM_UP_US};
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::datastore::layout::DataClass;
 use quorate_model::request::operations::{ClusterRequest, ViewScope};
 
 /// The place that the clients write.
-pub(in crate::sim) const SPOT: Spot = Spot::Leaf(0);
+pub(in crate::sim) const TARGET: EditTarget = EditTarget::Leaf(0);
 /// The client for which a script waits.
 const FOREGROUND_CLIENT: usize = 0;
 /// The client whose request stays open while a script continues.
@@ -48,7 +48,7 @@ pub(in crate::sim) const SCENARIOS: &[Scenario] = &[
     Scenario { rule: Rule::ReceiptHoldsReads, nodes: 3, script: World::read_after_receipt },
     Scenario { rule: Rule::TimerBeforeOk, nodes: 3, script: World::confirm_after_timeout },
     Scenario { rule: Rule::ValidatesOnBase, nodes: 3, script: World::overtake_validation },
-    Scenario { rule: Rule::LeaseIsProven, nodes: 5, script: World::read_beside_stale_leader },
+    Scenario { rule: Rule::LeaseIsProven, nodes: 5, script: World::read_under_stale_leader },
     Scenario { rule: Rule::ProvenConclusions, nodes: 3, script: World::remove_at_stale_leader },
     Scenario { rule: Rule::ToOneTerm, nodes: 3, script: World::delay_request },
     Scenario { rule: Rule::LastLeaderBelieved, nodes: 3, script: World::delay_abort },
@@ -74,15 +74,15 @@ pub(in crate::sim) const SCENARIOS: &[Scenario] = &[
 impl World {
     /// Runs a scenario in a cluster without random faults and requests. Afterwards, the cluster
     /// must recover as in any other run.
-    pub(in crate::sim) fn live_scenario(&mut self, scenario: Scenario) -> Result<(), Violation> {
-        self.network.weather = NetworkQuality::CALM;
+    pub(in crate::sim) fn run_scenario(&mut self, scenario: Scenario) -> Result<(), Violation> {
+        self.network.quality = NetworkQuality::CALM;
         self.participants = 0;
         self.profile = RunProfile {
-            repeats: false,
-            is_wired: false,
-            cast: ApplicationMix::Nobody,
+            retries: false,
+            has_managed_links: false,
+            app_mix: ApplicationMix::Absent,
             applications_edit: false,
-            has_roles: false,
+            has_witness: false,
             first_level: level::NEWEST,
             ..self.profile
         };
@@ -97,9 +97,9 @@ impl World {
         for n in 0..self.nodes.len() {
             self.start(n)?;
         }
-        self.run_until(CALM_US)?;
-        self.come_to_rest()?;
-        let Some(leader) = self.nodes.iter().position(Node::decides) else {
+        self.run_until(WARM_UP_US)?;
+        self.quiesce()?;
+        let Some(leader) = self.nodes.iter().position(Node::is_active_leader) else {
             return Err(Violation::new("V1", "there is no leader"));
         };
 
@@ -107,11 +107,11 @@ impl World {
         self.phase = WorldPhase::Probe;
         (scenario.script)(self, leader)?;
 
-        self.come_to_rest()?;
+        self.quiesce()?;
         self.probe_all()?;
         self.converge()?;
         self.oracle.history.check_digests(self.rules)?;
-        self.oracle.conclude()
+        self.oracle.check_at_end()
     }
 
     /// Reads at a member whose new lease has overtaken an acknowledged change (M2).
@@ -120,9 +120,9 @@ impl World {
         self.delay_bulk(leader, member, self.time + DELAY_US);
 
         // The leader lets the lease of the member expire, answers ok, and grants leases again.
-        self.complete(leader, Action::Edit(SPOT))?;
+        self.run_action(leader, Action::Edit(TARGET))?;
         self.run_until(self.time + EXCHANGE_US)?;
-        self.complete(member, Action::Read)
+        self.run_action(member, Action::Read)
     }
 
     /// Reads at a member that has received an acknowledged change, and is still writing it (ACK).
@@ -130,18 +130,18 @@ impl World {
         let member = self.node_after(leader);
         let usual_us = std::mem::replace(&mut self.nodes[member].flush_us, DELAY_US);
 
-        self.complete(leader, Action::Edit(SPOT))?;
+        self.run_action(leader, Action::Edit(TARGET))?;
         self.nodes[member].flush_us = usual_us;
-        self.complete(member, Action::Read)
+        self.run_action(member, Action::Read)
     }
 
     /// Loses the leader at the ok of a confirmed commit, and elects the next one after the timeout (U1).
     fn confirm_after_timeout(&mut self, leader: usize) -> Result<(), Violation> {
         let persist = Some("late".to_owned());
         let commit = Action::CommitConfirmed { timeout_s: 1, persist: persist.clone() };
-        let end = self.time + QUIET_US;
+        let end = self.time + DRAIN_US;
         let expected = self.oracle.counts.acknowledged + 2;
-        self.send_client(BACKGROUND_CLIENT, leader, vec![Action::Stage(SPOT), commit]);
+        self.send_client(BACKGROUND_CLIENT, leader, vec![Action::Stage(TARGET), commit]);
         while self.oracle.counts.acknowledged < expected {
             ensure("V2", self.time < end, || "the confirmed commit gets no ok".to_owned())?;
             self.run_until(self.time + MS / 20)?;
@@ -150,11 +150,14 @@ impl World {
         let origin = self.node_after(leader);
         let other = self.node_after(origin);
         self.cut(&[(origin, other), (other, origin)], DELAY_US, false);
-        self.kill(leader, Death { unsynced: Unsynced::Kept, power: true, down_us: 4 * DELAY_US })?;
+        self.kill(
+            leader,
+            Crash { unsynced: Unsynced::Kept, is_power_loss: true, down_us: 4 * DELAY_US },
+        )?;
         self.run_until(self.time + DELAY_US)?;
 
         let unconfirmed = self.oracle.history.last_state().running.clone();
-        self.complete(origin, Action::Confirm { persist_id: persist })?;
+        self.run_action(origin, Action::Confirm { persist_id: persist })?;
         self.run_until(self.time + 4 * DELAY_US)?;
         ensure("S11", self.oracle.history.last_state().running != unconfirmed, || {
             "a confirmation counts, although it was sent after the timeout".to_owned()
@@ -164,16 +167,16 @@ impl World {
     /// Removes an entry while the validation of a change inside it travels to the leader (L3).
     fn overtake_validation(&mut self, leader: usize) -> Result<(), Violation> {
         let origin = self.node_after(leader);
-        let entry = Spot::Entry(0);
-        self.complete(leader, Action::Edit(entry))?;
-        self.complete(leader, Action::Edit(Spot::Entry(1)))?;
+        let entry = EditTarget::Entry(0);
+        self.run_action(leader, Action::Edit(entry))?;
+        self.run_action(leader, Action::Edit(EditTarget::Entry(1)))?;
         let refused = self.oracle.counts.refused;
 
         self.delay_bulk(origin, leader, self.time + DELAY_US);
         let plan = vec![Action::Stage(entry), Action::Validate, Action::Discard];
         self.send_client(BACKGROUND_CLIENT, origin, plan);
         self.run_until(self.time + EXCHANGE_US)?;
-        self.complete(leader, Action::Remove(entry))?;
+        self.run_action(leader, Action::Remove(entry))?;
 
         self.wait_for_clients()?;
         ensure("V2", self.oracle.counts.refused == refused, || {
@@ -182,17 +185,17 @@ impl World {
     }
 
     /// Reads at a member that asks a replaced leader for its lease (M2).
-    fn read_beside_stale_leader(&mut self, leader: usize) -> Result<(), Violation> {
+    fn read_under_stale_leader(&mut self, leader: usize) -> Result<(), Violation> {
         let member = self.node_after(leader);
         self.edit_without(&[leader, member])?;
         self.run_until(self.time + EXCHANGE_US)?;
-        self.complete(member, Action::Read)
+        self.run_action(member, Action::Read)
     }
 
     /// Asks a replaced leader to remove a value that only the others have (F5).
     fn remove_at_stale_leader(&mut self, leader: usize) -> Result<(), Violation> {
         self.edit_without(&[leader])?;
-        self.complete(leader, Action::Remove(SPOT))
+        self.run_action(leader, Action::Remove(TARGET))
     }
 
     /// Delays a request until the next leader has refused its copy, and the first one leads again
@@ -205,13 +208,13 @@ impl World {
         let arrival = self.time + DELAY_US;
         self.delay_bulk(origin, leader, arrival);
         self.edit_in_background(origin)?;
-        self.complete(leader, Action::Transfer(Some(successor)))?;
+        self.run_action(leader, Action::Transfer(Some(successor)))?;
         self.wait_for_clients()?;
 
         // The origin must commit nothing now, or its floor would close the request (A2).
         self.set_writable(successor)?;
         self.run_until(self.time + TRANSFER_COOLDOWN_MS * MS)?;
-        self.complete(successor, Action::Transfer(Some(leader)))?;
+        self.run_action(successor, Action::Transfer(Some(leader)))?;
         self.run_until(self.time.max(arrival) + EXCHANGE_US)
     }
 
@@ -228,16 +231,16 @@ impl World {
         self.edit_in_background(origin)?;
 
         self.set_writable(leader)?;
-        self.complete(leader, Action::Transfer(Some(successor)))
+        self.run_action(leader, Action::Transfer(Some(successor)))
     }
 
     /// Gives the same node-local data to one member after the other (D7).
     fn move_local_data(&mut self, leader: usize) -> Result<(), Violation> {
         let edit = |xml| Action::View(ViewAction::Edit(ViewScope::default(), xml, None));
-        self.complete(leader, Action::View(ViewAction::Layout(DataClass::Shared)))?;
+        self.run_action(leader, Action::View(ViewAction::Layout(DataClass::Shared)))?;
         for n in self.members() {
-            self.complete(n, edit("<hostname>a</hostname>".to_owned()))?;
-            self.complete(n, edit(remove("hostname", "")))?;
+            self.run_action(n, edit("<hostname>a</hostname>".to_owned()))?;
+            self.run_action(n, edit(remove("hostname", "")))?;
         }
         Ok(())
     }
@@ -249,7 +252,7 @@ impl World {
         majority.retain(|n| !minority.contains(n));
 
         let pause_end = self.time + DELAY_US;
-        self.say(format_args!("{minority:?} are cut off and paused"));
+        self.trace(format_args!("{minority:?} are cut off and paused"));
         for &near in minority {
             self.nodes[near].paused_until = pause_end;
             for &far in &majority {
@@ -257,28 +260,28 @@ impl World {
             }
         }
 
-        self.complete(majority[0], Action::Edit(SPOT))?;
+        self.run_action(majority[0], Action::Edit(TARGET))?;
         self.run_until(self.time.max(pause_end))
     }
 
     /// Gives leaders a reason to refuse edits that a script can take away again.
     fn set_read_only(&mut self, n: usize) -> Result<(), Violation> {
-        self.complete(n, Action::Operate(ClusterRequest::SetReadOnly { is_on: true }))
+        self.run_action(n, Action::Admin(ClusterRequest::SetReadOnly { is_on: true }))
     }
 
     fn set_writable(&mut self, n: usize) -> Result<(), Violation> {
-        self.complete(n, Action::Operate(ClusterRequest::SetReadOnly { is_on: false }))
+        self.run_action(n, Action::Admin(ClusterRequest::SetReadOnly { is_on: false }))
     }
 
     /// Sends an edit to a node, but does not wait for the reply.
     pub(in crate::sim) fn edit_in_background(&mut self, n: usize) -> Result<(), Violation> {
-        self.send_client(BACKGROUND_CLIENT, n, vec![Action::Edit(SPOT)]);
+        self.send_client(BACKGROUND_CLIENT, n, vec![Action::Edit(TARGET)]);
         self.run_until(self.time + EXCHANGE_US)
     }
 
     /// Sends a request to a node, and waits for its reply only (V2).
-    pub(in crate::sim) fn complete(&mut self, n: usize, action: Action) -> Result<(), Violation> {
-        let end = self.time + QUIET_US;
+    pub(in crate::sim) fn run_action(&mut self, n: usize, action: Action) -> Result<(), Violation> {
+        let end = self.time + DRAIN_US;
         self.send_client(FOREGROUND_CLIENT, n, vec![action]);
         while !self.clients[FOREGROUND_CLIENT].is_idle() {
             ensure("V2", self.time < end, || format!("a client waits for a reply of {n}"))?;

@@ -2,10 +2,10 @@
 
 use crate::agent::event::{Answer, ReplyTo, SessionEvent};
 use crate::limits::READ_WAIT_MS;
-use crate::sim::PROBE_US;
+use crate::sim::PROBE_WAIT_US;
 use crate::sim::checks::oracle::{Violation, ensure};
 use crate::sim::checks::serial_candidate::{Call, Operation, Reply, SerialCandidate};
-use crate::sim::environment::node::Death;
+use crate::sim::environment::node::Crash;
 use crate::sim::faults::OUTAGE_US;
 use crate::sim::workload::node_local_data::{DeviceValues, ViewAction};
 use crate::sim::workload::plans::Action;
@@ -29,7 +29,7 @@ const BUSY_US: u64 = 250 * MS;
 struct Manager {
     node: usize,
     /// The process of that node.
-    life: u64,
+    process: u64,
     session: SessionKey,
     plan: VecDeque<Operation>,
     open_request: Option<(ReplyTo, Operation)>,
@@ -40,8 +40,8 @@ struct Manager {
 impl World {
     /// Lets managers work with and without locks, while members crash or are cut off (Q1 to Q5).
     pub(in crate::sim) fn manage_everywhere(&mut self, leader: usize) -> Result<(), Violation> {
-        self.complete(leader, Action::FinishUpgrade)?;
-        self.complete(leader, Action::View(ViewAction::Layout(DataClass::Shared)))?;
+        self.run_action(leader, Action::FinishUpgrade)?;
+        self.run_action(leader, Action::View(ViewAction::Layout(DataClass::Shared)))?;
 
         let mut serial = SerialCandidate::new();
         for _ in 0..ROUNDS {
@@ -53,37 +53,37 @@ impl World {
             self.manage_for(BUSY_US, &mut managers, &mut serial)?;
             let fault_us = self.lose_member(&mut managers, &mut serial)?;
             self.manage_for(fault_us + BUSY_US, &mut managers, &mut serial)?;
-            self.dismiss(managers, &mut serial)?;
+            self.end_sessions(managers, &mut serial)?;
         }
         Ok(())
     }
 
     /// Replaces the base of a candidate in a cluster with a small member, and then loses the leader (Q6, Q7).
     pub(in crate::sim) fn outgrow_candidate(&mut self, leader: usize) -> Result<(), Violation> {
-        self.complete(leader, Action::FinishUpgrade)?;
+        self.run_action(leader, Action::FinishUpgrade)?;
         let small = self.node_after(leader);
-        self.device.small = Some(small);
-        self.crash_and_return(small)?;
+        self.device.small_member = Some(small);
+        self.crash_and_recover(small)?;
 
         let (n, session) = self.connect_at(self.node_after(small))?;
         let long_text = format!("<motd>{}</motd>", "x".repeat(60_000));
-        self.demand(n, session, self.edit_of(Datastore::Running, &long_text))?;
-        self.demand(n, session, self.edit_of(Datastore::Candidate, "<vrfs>a</vrfs>"))?;
-        self.demand(n, session, self.edit_of(Datastore::Running, "<motd>short</motd>"))?;
+        self.request_ok(n, session, self.edit_of(Datastore::Running, &long_text))?;
+        self.request_ok(n, session, self.edit_of(Datastore::Candidate, "<vrfs>a</vrfs>"))?;
+        self.request_ok(n, session, self.edit_of(Datastore::Running, "<motd>short</motd>"))?;
         self.run_until(self.time + 500 * MS)?;
         ensure("S56", self.oracle.history.last_state().candidate.is_none(), || {
             "the candidate keeps more of an old revision than a member can hold".to_owned()
         })?;
 
-        self.crash_and_return(leader)?;
+        self.crash_and_recover(leader)?;
         let commit = || Request::Commit(Commit::default());
         let answer = self.request_at((n, session), commit(), ChangeConditions::default())?;
         let is_told =
             matches!(&answer, Answer::Errors(all) if all[0].is(AppTag::CandidateDiscarded));
         ensure("S34", is_told, || format!("the commit of discarded edits gets {answer:?}"))?;
 
-        self.demand(n, session, self.edit_of(Datastore::Candidate, "<vrfs>a</vrfs>"))?;
-        self.demand(n, session, commit())
+        self.request_ok(n, session, self.edit_of(Datastore::Candidate, "<vrfs>a</vrfs>"))?;
+        self.request_ok(n, session, commit())
     }
 
     fn edit_of(&self, target: Datastore, xml: &str) -> Request {
@@ -94,9 +94,9 @@ impl World {
 
     fn connect_manager(&mut self, node: usize) -> Result<Manager, Violation> {
         let (_, session) = self.connect_at(node)?;
-        let life = self.nodes[node].life.as_ref().map_or(0, |life| life.number);
+        let process = self.nodes[node].process.as_ref().map_or(0, |process| process.number);
         let plan = VecDeque::new();
-        Ok(Manager { node, life, session, plan, open_request: None, may_have_ended: false })
+        Ok(Manager { node, process, session, plan, open_request: None, may_have_ended: false })
     }
 
     /// Crashes a member or cuts it off, and returns for how long.
@@ -106,17 +106,20 @@ impl World {
         serial: &mut SerialCandidate,
     ) -> Result<u64, Violation> {
         let victim = self.any_node();
-        let is_long = self.chance.below(4) == 0;
-        let fault_us = if is_long { OUTAGE_US } else { self.chance.below(1_500 * MS) };
-        let is_crash = self.chance.below(2) == 0;
+        let is_long = self.rng.below(4) == 0;
+        let fault_us = if is_long { OUTAGE_US } else { self.rng.below(1_500 * MS) };
+        let is_crash = self.rng.below(2) == 0;
 
         if is_crash {
-            let power = self.chance.below(2) == 0;
-            self.kill(victim, Death { unsynced: Unsynced::Lost, power, down_us: fault_us })?;
+            let is_power_loss = self.rng.below(2) == 0;
+            self.kill(
+                victim,
+                Crash { unsynced: Unsynced::Lost, is_power_loss, down_us: fault_us },
+            )?;
         } else {
             let others = self.members().into_iter().filter(|other| *other != victim);
-            let ways = Vec::from_iter(others.flat_map(|other| [(victim, other), (other, victim)]));
-            self.cut(&ways, fault_us, false);
+            let links = Vec::from_iter(others.flat_map(|other| [(victim, other), (other, victim)]));
+            self.cut(&links, fault_us, false);
         }
 
         for manager in managers.iter_mut().filter(|manager| manager.node == victim) {
@@ -132,7 +135,7 @@ impl World {
         if !std::mem::replace(&mut manager.may_have_ended, true) {
             self.next_reply += 1;
             serial.send(self.next_reply, manager.call(Operation::End));
-            serial.give_up(self.next_reply);
+            serial.mark_unknown(self.next_reply);
         }
     }
 
@@ -153,7 +156,7 @@ impl World {
             for manager in managers.iter_mut() {
                 if manager.open_request.is_none()
                     && self.is_up(manager)
-                    && self.chance.below(pace) == 0
+                    && self.rng.below(pace) == 0
                 {
                     self.send_next(manager, serial);
                 }
@@ -164,12 +167,12 @@ impl World {
     }
 
     /// Waits for the last replies, and ends the sessions.
-    fn dismiss(
+    fn end_sessions(
         &mut self,
         mut managers: Vec<Manager>,
         serial: &mut SerialCandidate,
     ) -> Result<(), Violation> {
-        let end = self.time + PROBE_US;
+        let end = self.time + PROBE_WAIT_US;
         while managers.iter().any(|manager| manager.open_request.is_some()) {
             ensure("V2", self.time < end, || "a manager waits for a reply".to_owned())?;
             self.run_until(self.time + MS)?;
@@ -185,22 +188,25 @@ impl World {
             }
         }
         self.run_until(self.time + 1_500 * MS)?;
-        self.come_to_rest()?;
-        serial.settle();
+        self.quiesce()?;
+        serial.end_all_sessions();
         Ok(())
     }
 
     fn is_up(&self, manager: &Manager) -> bool {
-        self.nodes[manager.node].life.as_ref().is_some_and(|life| life.number == manager.life)
+        self.nodes[manager.node]
+            .process
+            .as_ref()
+            .is_some_and(|process| process.number == manager.process)
     }
 
     /// Returns a few edits and their end, with or without a lock.
     fn plan_of_manager(&mut self) -> VecDeque<Operation> {
         let mut plan = VecDeque::new();
-        for _ in 0..=self.chance.below(3) {
+        for _ in 0..=self.rng.below(3) {
             self.next_reply += 1;
             let value = self.next_reply;
-            plan.push_back(match self.chance.below(16) {
+            plan.push_back(match self.rng.below(16) {
                 0..4 => Operation::AddVrf(value),
                 4..9 => Operation::SetHostname(value),
                 9 => Operation::Spoil,
@@ -210,12 +216,12 @@ impl World {
             });
         }
 
-        match self.chance.below(6) {
+        match self.rng.below(6) {
             0 => {}
             1 | 2 => plan.push_back(Operation::Discard),
             _ => plan.push_back(Operation::Commit),
         }
-        if self.chance.below(2) == 0 {
+        if self.rng.below(2) == 0 {
             plan.push_front(Operation::Lock);
             plan.push_back(Operation::Unlock);
         }
@@ -276,7 +282,7 @@ impl World {
             return Ok(());
         }
         manager.open_request = None;
-        self.say(format_args!("{:?} gets {answer:?}", manager.call(operation.clone())));
+        self.trace(format_args!("{:?} gets {answer:?}", manager.call(operation.clone())));
 
         let class = match &answer {
             Some(Answer::Errors(errors)) => Some(errors[0].class()),
@@ -289,7 +295,7 @@ impl World {
             Some(ErrorClass::Refused) if !manager.may_have_ended => Some(Reply::Refused),
             Some(ErrorClass::Refused | ErrorClass::Retry) => None,
             Some(ErrorClass::OutcomeUnknown) => {
-                serial.give_up(number);
+                serial.mark_unknown(number);
                 // The member may have ended the session, because it cannot know its locks.
                 self.allow_end(manager, serial);
                 return Ok(());
@@ -303,7 +309,8 @@ impl World {
 
     /// Returns the reply to a request that the agent has answered with ok.
     fn success_of(&self, node: usize, operation: &Operation) -> Reply {
-        let shown = self.nodes[node].life.as_ref().and_then(|life| life.published.as_ref());
+        let shown =
+            self.nodes[node].process.as_ref().and_then(|process| process.published.as_ref());
         let view = &shown.expect("a member that answers has a view").view;
         let tree = match operation {
             Operation::ReadCandidate => view.candidate.as_ref().unwrap_or(&view.running),

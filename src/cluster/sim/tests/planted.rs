@@ -1,6 +1,6 @@
 //! Tests of the simulator itself: it must detect each planted bug.
 
-use super::attended;
+use super::vip_options;
 use crate::sim::{Model, Options, simulate};
 
 /// The seeds below are for runs without `Stored`, and with a candidate on each member unless they set
@@ -10,14 +10,14 @@ const AS_AT_LEVEL_20: &str = "stored-is-sent+one-candidate";
 /// Disables rules, and checks that the run with `nodes` nodes then violates one of the properties
 /// in `by`.
 #[track_caller]
-fn notices(rules: &str, nodes: usize, seed: u64, by: &[&str]) {
-    notices_in(Options::new(nodes), rules, seed, by);
+fn assert_detected(rules: &str, nodes: usize, seed: u64, properties: &[&str]) {
+    assert_detected_with(Options::new(nodes), rules, seed, properties);
 }
 
 /// Checks that a run passes with the options `correct`, but violates one of the properties in `by`
 /// without these rules.
 #[track_caller]
-fn notices_in(correct: Options, rules: &str, seed: u64, by: &[&str]) {
+fn assert_detected_with(correct: Options, rules: &str, seed: u64, properties: &[&str]) {
     let model = Model::new();
     let correct = correct.planted(AS_AT_LEVEL_20).expect("the rule exists");
     let planted = correct.planted(rules).expect("the rules exist");
@@ -31,8 +31,8 @@ fn notices_in(correct: Options, rules: &str, seed: u64, by: &[&str]) {
         format!("--nodes {}", correct.nodes)
     };
     assert!(
-        found.as_ref().is_some_and(|found| by.contains(&found.property)),
-        "seed {seed} gives {found:?} instead of {by:?}. To find another seed, run \
+        found.as_ref().is_some_and(|found| properties.contains(&found.property)),
+        "seed {seed} gives {found:?} instead of {properties:?}. To find another seed, run \
          tools/dev/simulate {kind} --seeds 2000 --planted {AS_AT_LEVEL_20}+{rules}"
     );
 
@@ -43,8 +43,8 @@ fn notices_in(correct: Options, rules: &str, seed: u64, by: &[&str]) {
 /// Disables `first` and `rule`, and checks that the run then violates the property `by`. It must
 /// not violate it if only `first` is disabled.
 #[track_caller]
-fn holds_behind(first: &str, rule: &str, seed: u64, by: &str) {
-    notices(&format!("{first}+{rule}"), 3, seed, &[by]);
+fn assert_second_defense(first: &str, rule: &str, seed: u64, by: &str) {
+    assert_detected(&format!("{first}+{rule}"), 3, seed, &[by]);
 
     let options =
         Options::new(3).planted(&format!("{AS_AT_LEVEL_20}+{first}")).expect("the rules exist");
@@ -55,7 +55,7 @@ fn holds_behind(first: &str, rule: &str, seed: u64, by: &str) {
 #[test]
 #[ignore = "takes long: `tools/check --long` runs it"]
 fn the_planted_bug_of_pipelines_is_detected() {
-    notices("newest-aborts-first", 3, 2007, &["S5"]);
+    assert_detected("newest-aborts-first", 3, 2007, &["S5"]);
 }
 
 #[test]
@@ -70,9 +70,9 @@ fn planted_bugs_of_the_engine_are_detected() {
         ("failed-write-ends", 13, &["S6"][..]),
         ("lease-before-view", 0, &["S8"][..]),
     ] {
-        notices(rule, 3, seed, by);
+        assert_detected(rule, 3, seed, by);
     }
-    notices("snapshot-before-prune", 1, 190, &["S6"]);
+    assert_detected("snapshot-before-prune", 1, 190, &["S6"]);
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn planted_bugs_of_apply_are_detected() {
         ("decides-on-head+base-revision+base-digest", "result-digest", 7, "S7"),
         ("requests-known", "first-outcome-stands", 12, "S13"),
     ] {
-        holds_behind(first, rule, seed, by);
+        assert_second_defense(first, rule, seed, by);
     }
 }
 
@@ -108,7 +108,7 @@ fn planted_bugs_of_leaders_are_detected() {
         ("best-connected-leads", 9, &["V4"][..]),
         ("age-before-requests", 370, &["S11"][..]),
     ] {
-        notices(rules, 3, seed, by);
+        assert_detected(rules, 3, seed, by);
     }
 }
 
@@ -125,7 +125,7 @@ fn planted_bugs_of_members_are_detected() {
         ("stored-level-rises", 16, &["V2"][..]),
         ("seats-speak", 6, &["fatal"][..]),
     ] {
-        notices(rule, 3, seed, by);
+        assert_detected(rule, 3, seed, by);
     }
 }
 
@@ -141,16 +141,16 @@ fn planted_bugs_of_application_validation_are_detected() {
         ("voted-is-committed", 268),
         ("only-own-edit-passes", 38),
     ] {
-        notices(rule, 3, seed, &["S22"]);
+        assert_detected(rule, 3, seed, &["S22"]);
     }
-    notices("own-edit-passes", 3, 38, &["V4"]);
+    assert_detected("own-edit-passes", 3, 38, &["V4"]);
 }
 
 #[test]
 #[ignore = "takes long: `tools/check --long` runs it"]
 fn a_starting_member_leaves_its_validation_to_a_stand_in() {
-    notices("starters-abstain", 3, 118, &["V22"]);
-    notices("stand-in-votes", 3, 118, &["S22"]);
+    assert_detected("starters-abstain", 3, 118, &["V22"]);
+    assert_detected("stand-in-votes", 3, 118, &["S22"]);
 }
 
 #[test]
@@ -168,13 +168,13 @@ fn planted_bugs_of_views_are_detected() {
         ("copy-at-move", 111, "S25"),
         ("provisional-ends", 1552, "S15"),
     ] {
-        notices(rule, 3, seed, &[by]);
+        assert_detected(rule, 3, seed, &[by]);
     }
 }
 
 #[test]
 #[ignore = "takes long: `tools/check --long` runs it"]
-fn planted_bugs_of_the_ways_out_of_trouble_are_detected() {
+fn planted_bugs_of_recovery_are_detected() {
     for (rule, seed, by) in [
         ("falls-back", 5, "V10"),
         ("not-before", 5, "S28"),
@@ -191,7 +191,7 @@ fn planted_bugs_of_the_ways_out_of_trouble_are_detected() {
         ("revisions-jump", 181, "S29"),
         ("own-changes-stay", 129, "S49"),
     ] {
-        notices(rule, 3, seed, &[by]);
+        assert_detected(rule, 3, seed, &[by]);
     }
 }
 
@@ -207,7 +207,7 @@ fn planted_bugs_of_seeds_are_detected() {
         ("voters-stay", 1012, "S32"),
         ("settings-again", 1012, "V13"),
     ] {
-        notices(rule, 3, seed, &[by]);
+        assert_detected(rule, 3, seed, &[by]);
     }
 }
 
@@ -221,7 +221,7 @@ fn planted_bugs_of_a_switch_to_new_models_are_detected() {
         ("switch-drains", 94, &["S2", "S8", "S12"]),
         ("switch-is-followed", 94, &["V2", "V14"]),
     ] {
-        notices(rule, 3, seed, by);
+        assert_detected(rule, 3, seed, by);
     }
 }
 
@@ -239,9 +239,9 @@ fn planted_bugs_of_one_device_and_of_sites_are_detected() {
         ("cookie-key-ends", 1013, "S44"),
         ("sign-out-everywhere", 26, "S44"),
     ] {
-        notices(rule, 3, seed, &[by]);
+        assert_detected(rule, 3, seed, &[by]);
     }
-    notices("survivors-follow", 5, 1182, &["V16"]);
+    assert_detected("survivors-follow", 5, 1182, &["V16"]);
 }
 
 #[test]
@@ -257,7 +257,7 @@ fn planted_bugs_of_sharing_are_detected() {
         ("useless-moves-end", 26, "V27"),
         ("lesser-lack-leads", 235, "V28"),
     ] {
-        notices(rule, 3, seed, &[by]);
+        assert_detected(rule, 3, seed, &[by]);
     }
 }
 
@@ -272,7 +272,7 @@ fn planted_bugs_of_virtual_addresses_are_detected() {
         ("short-wait-needs-gate", 0),
         ("expiry-of-majority", 2),
     ] {
-        notices_in(attended(), rule, seed, &["S30"]);
+        assert_detected_with(vip_options(), rule, seed, &["S30"]);
     }
 }
 
@@ -288,14 +288,14 @@ fn planted_bugs_of_pairs_are_detected() {
         ("switch-is-awaited", 8, "S47"),
         ("armed-across-switch", 4, "V24"),
     ] {
-        notices_in(Options::pair(), rule, seed, &[by]);
+        assert_detected_with(Options::pair(), rule, seed, &[by]);
     }
 }
 
 #[test]
 #[ignore = "takes long: `tools/check --long` runs it"]
 fn the_planted_bug_of_events_is_detected() {
-    notices("event-times-rise", 3, 0, &["S26"]);
+    assert_detected("event-times-rise", 3, 0, &["S26"]);
 }
 
 #[test]
@@ -308,6 +308,6 @@ fn planted_bugs_of_queues_are_detected() {
         let seed = with_small_members
             .find(|seed| simulate(*seed, planted, &model, None).violation.is_some());
 
-        notices(rule, 3, seed.expect(rule), &["S50"]);
+        assert_detected(rule, 3, seed.expect(rule), &["S50"]);
     }
 }

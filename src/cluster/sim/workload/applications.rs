@@ -6,7 +6,7 @@ use super::own_edits::OwnEdit;
 use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
 use crate::sim::checks::oracle::{Violation, ensure};
 use crate::sim::environment::node::NodeInput;
-use crate::sim::model::Spot;
+use crate::sim::model::EditTarget;
 use crate::sim::world::{MS, World, WorldEvent, WorldPhase};
 use quorate_model::api::hook::{
     ApplicationRegistration, CallId, Hook, HookAnswer, HookCall, ParticipantId, ProposedChange,
@@ -19,10 +19,10 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The time that an application has to answer, in milliseconds.
 const DEADLINE_MS: u64 = 200;
 /// The data of each application. Two of them overlap, and one leaf has no validator.
-pub(in crate::sim) const SUBSCRIPTIONS: [&[Spot]; 3] = [
-    &[Spot::Entry(0), Spot::Entry(1), Spot::Entry(2), Spot::Entry(3)],
-    &[Spot::Leaf(0), Spot::Leaf(1)],
-    &[Spot::Leaf(1), Spot::Leaf(2)],
+pub(in crate::sim) const SUBSCRIPTIONS: [&[EditTarget]; 3] = [
+    &[EditTarget::Entry(0), EditTarget::Entry(1), EditTarget::Entry(2), EditTarget::Entry(3)],
+    &[EditTarget::Leaf(0), EditTarget::Leaf(1)],
+    &[EditTarget::Leaf(1), EditTarget::Leaf(2)],
 ];
 /// The application that is required on the first node or on all, in some runs.
 pub(in crate::sim) const REQUIRED: usize = 0;
@@ -33,7 +33,7 @@ pub(in crate::sim) type SeenValues = Vec<Option<String>>;
 /// The applications that the nodes of a run have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::sim) enum ApplicationMix {
-    Nobody,
+    Absent,
     Optional,
     /// Optional ones, of which one is asked for amendments. So it is serial, too.
     Amending,
@@ -44,9 +44,9 @@ pub(in crate::sim) enum ApplicationMix {
 #[derive(Default)]
 pub(in crate::sim) struct SimApplications {
     /// The latest configuration that they have received.
-    knows: Option<(Revision, Tree)>,
+    configuration: Option<(Revision, Tree)>,
     /// The last time at which they have received the whole configuration once more.
-    restarted: Option<u64>,
+    restarted_at: Option<u64>,
     /// True if the last change was provisional.
     has_fallen_back: bool,
     pub(in crate::sim) connections: BTreeMap<ParticipantId, SimConnection>,
@@ -54,7 +54,7 @@ pub(in crate::sim) struct SimApplications {
     /// True if the required application has taken part since the start of the process.
     has_required: bool,
     /// The calls to which the agent has received a yes.
-    pub(in crate::sim) agreed: BTreeSet<CallId>,
+    pub(in crate::sim) accepted_calls: BTreeSet<CallId>,
 }
 
 /// The connection of an application.
@@ -74,11 +74,11 @@ pub(in crate::sim) struct SimConnection {
 
 /// Something that an application does.
 pub(in crate::sim) enum ApplicationEvent {
-    Comes(usize),
+    Connects(usize),
     Dies(ParticipantId),
     Answers(ParticipantId, CallId, HookAnswer),
     /// It looks whether its edit has an outcome.
-    Waits(ParticipantId),
+    PollsEdit(ParticipantId),
 }
 
 /// The verdicts of the applications of all nodes.
@@ -87,7 +87,7 @@ pub(in crate::sim) struct Verdicts {
     /// The changes that each application of each member has accepted.
     accepted: BTreeSet<(Incarnation, usize, SeenValues, SeenValues)>,
     /// The nodes on which the required application does not start yet.
-    pub(in crate::sim) held_back: BTreeSet<usize>,
+    pub(in crate::sim) delayed_nodes: BTreeSet<usize>,
     /// The time of the first validation request of each term to each member.
     pub(in crate::sim) first_requested: BTreeMap<(Term, Incarnation), u64>,
     /// For each revision that needed a validation: its term, and the members that the leader could ask.
@@ -101,30 +101,30 @@ impl ApplicationMix {
             8 if seed / 20 % 5 == 4 => Self::Amending,
             8 => Self::Optional,
             18 => Self::Required,
-            _ => Self::Nobody,
+            _ => Self::Absent,
         }
     }
 }
 
 impl World {
     /// Returns the required applications of a node.
-    pub(in crate::sim) fn required(&self, n: usize) -> Vec<RequiredApplication> {
+    pub(in crate::sim) fn required_applications(&self, n: usize) -> Vec<RequiredApplication> {
         let ApplicationRegistration { name, paths, .. } = self.registration(REQUIRED, 0);
         Vec::from_iter(self.is_required(n, REQUIRED).then_some(RequiredApplication { name, paths }))
     }
 
     fn is_required(&self, n: usize, application: usize) -> bool {
-        self.profile.cast == ApplicationMix::Required
-            && (n == 0 || self.has_stand_ins())
+        self.profile.app_mix == ApplicationMix::Required
+            && (n == 0 || self.has_late_applications())
             && application == REQUIRED
     }
 
     fn registration(&self, application: usize, priority: i32) -> ApplicationRegistration {
         let mut paths: Vec<_> =
-            SUBSCRIPTIONS[application].iter().map(|spot| self.model.path(*spot)).collect();
+            SUBSCRIPTIONS[application].iter().map(|target| self.model.path(*target)).collect();
         paths.dedup();
         let (name, validates) = (format!("a{application}"), application != 2);
-        let rewrites = self.profile.cast == ApplicationMix::Amending && application == 1;
+        let rewrites = self.profile.app_mix == ApplicationMix::Amending && application == 1;
         ApplicationRegistration {
             name,
             paths,
@@ -138,13 +138,13 @@ impl World {
         }
     }
 
-    fn part(&self, application: usize, tree: &Tree) -> SeenValues {
+    fn subscribed_values(&self, application: usize, tree: &Tree) -> SeenValues {
         let mut values = self.model.values(tree);
-        SUBSCRIPTIONS[application].iter().map(|spot| values.remove(spot)).collect()
+        SUBSCRIPTIONS[application].iter().map(|target| values.remove(target)).collect()
     }
 
     pub(in crate::sim) fn applications(&mut self, n: usize) -> &mut SimApplications {
-        &mut self.nodes[n].life.as_mut().expect("the node runs").applications
+        &mut self.nodes[n].process.as_mut().expect("the node runs").applications
     }
 
     pub(in crate::sim) fn connection(&mut self, n: usize, id: ParticipantId) -> &mut SimConnection {
@@ -157,56 +157,56 @@ impl World {
         n: usize,
         application: usize,
     ) -> Option<(ParticipantId, &mut SimConnection)> {
-        let mut all = self.nodes[n].life.as_mut()?.applications.connections.iter_mut();
+        let mut all = self.nodes[n].process.as_mut()?.applications.connections.iter_mut();
         all.find(|(_, it)| it.application == application).map(|(id, it)| (*id, it))
     }
 
     pub(in crate::sim) fn schedule(&mut self, n: usize, wait: u64, event: ApplicationEvent) {
-        self.for_life(n, wait, |node, life| WorldEvent::Application { node, life, event });
+        self.for_process(n, wait, |node, process| WorldEvent::Application { node, process, event });
     }
 
     /// Lets an application act.
     pub(in crate::sim) fn application_acts(&mut self, n: usize, event: ApplicationEvent) {
         match event {
-            ApplicationEvent::Comes(REQUIRED)
-                if self.oracle.history.verdicts.held_back.contains(&n) =>
+            ApplicationEvent::Connects(REQUIRED)
+                if self.oracle.history.verdicts.delayed_nodes.contains(&n) =>
             {
                 self.schedule(n, 100 * MS, event);
             }
-            ApplicationEvent::Comes(application) => {
+            ApplicationEvent::Connects(application) => {
                 let all = self.applications(n);
                 let id = ParticipantId(ParticipantId::FIRST_CONNECTION.0 + all.count);
                 all.count += 1;
                 all.connections
                     .insert(id, SimConnection { application, ..SimConnection::default() });
-                let priority = i32::from(self.chance.below(8) == 0);
+                let priority = i32::from(self.rng.below(8) == 0);
                 let present = ValidatorEvent::Present(self.registration(application, priority));
-                self.say(format_args!("{n}: a{application} comes as p{}", id.0));
-                self.give(n, NodeInput::Validator(id, present));
-                let lives = self.chance.below(4_000 * MS);
-                self.schedule(n, lives, ApplicationEvent::Dies(id));
+                self.trace(format_args!("{n}: a{application} comes as p{}", id.0));
+                self.feed_input(n, NodeInput::Validator(id, present));
+                let lifetime_us = self.rng.below(4_000 * MS);
+                self.schedule(n, lifetime_us, ApplicationEvent::Dies(id));
             }
             ApplicationEvent::Dies(id) if self.phase == WorldPhase::Faults => {
                 let Some(dead) = self.applications(n).connections.remove(&id) else { return };
-                self.say(format_args!("{n}: p{} dies", id.0));
-                self.give(n, NodeInput::Validator(id, ValidatorEvent::Gone));
-                let longest = [5, 50, 500][self.chance.index_below(3)];
-                let away = self.chance.below(longest * MS);
-                self.schedule(n, away, ApplicationEvent::Comes(dead.application));
+                self.trace(format_args!("{n}: p{} dies", id.0));
+                self.feed_input(n, NodeInput::Validator(id, ValidatorEvent::Gone));
+                let longest = [5, 50, 500][self.rng.index_below(3)];
+                let down_us = self.rng.below(longest * MS);
+                self.schedule(n, down_us, ApplicationEvent::Connects(dead.application));
             }
             ApplicationEvent::Dies(_) => {}
-            ApplicationEvent::Waits(id) => self.application_waits(n, id),
+            ApplicationEvent::PollsEdit(id) => self.poll_own_edit(n, id),
             ApplicationEvent::Answers(id, call, answer) => {
                 let member = self.nodes[n].incarnation;
                 let all = self.applications(n);
                 let Some(it) = all.connections.get(&id) else { return };
                 if matches!(answer, HookAnswer::Yes) {
-                    all.agreed.insert(call);
+                    all.accepted_calls.insert(call);
                     let prepared = it.prepared.iter().find(|(of, ..)| *of == call).cloned();
                     let verdict = prepared.map(|(_, old, new)| (member, it.application, old, new));
                     self.oracle.history.verdicts.accepted.extend(verdict);
                 }
-                self.give(n, NodeInput::Hook(call, answer));
+                self.feed_input(n, NodeInput::Hook(call, answer));
             }
         }
     }
@@ -220,7 +220,7 @@ impl World {
         let HookCall { participant, call } = call;
         let all = self.applications(n);
         if let Hook::Decided { call_id: of } = call {
-            ensure("S22", all.agreed.contains(&of), || {
+            ensure("S22", all.accepted_calls.contains(&of), || {
                 format!("{n}: call {} was decided, but not accepted", of.0)
             })?;
         }
@@ -263,21 +263,21 @@ impl World {
     fn applications_start(&mut self, n: usize, revision: Revision, tree: Tree) {
         let time = self.time;
         let all = self.applications(n);
-        if all.knows.replace((revision, tree)).is_some() {
-            all.restarted = Some(time);
+        if all.configuration.replace((revision, tree)).is_some() {
+            all.restarted_at = Some(time);
             return;
         }
         // Only some nodes have the last application, so that the validators of a leaf differ.
         let has_last =
             if self.profile.applications_edit { n == LONE_NODE } else { n.is_multiple_of(2) };
         for application in 0..SUBSCRIPTIONS.len() - usize::from(!has_last) {
-            let wait = self.chance.below(300 * MS);
-            self.schedule(n, wait, ApplicationEvent::Comes(application));
+            let wait = self.rng.below(300 * MS);
+            self.schedule(n, wait, ApplicationEvent::Connects(application));
         }
     }
 
     /// Returns whether the applications may use other data than the log, because of a fallback.
-    fn may_be_apart(&mut self, n: usize) -> bool {
+    fn may_differ_from_log(&mut self, n: usize) -> bool {
         self.link_value.is_some() || self.applications(n).has_fallen_back
     }
 
@@ -290,10 +290,10 @@ impl World {
         change: &ProposedChange,
     ) -> Result<(), Violation> {
         let application = self.applications(n).connections[&connection].application;
-        let (_, tree) = self.applications(n).knows.clone().expect("a configuration");
-        let [known, before, after] =
-            [&tree, &change.before, &change.after].map(|tree| self.part(application, tree));
-        let is_apart = self.may_be_apart(n);
+        let (_, tree) = self.applications(n).configuration.clone().expect("a configuration");
+        let [known, before, after] = [&tree, &change.before, &change.after]
+            .map(|tree| self.subscribed_values(application, tree));
+        let is_apart = self.may_differ_from_log(n);
         let is_serial = self.registration(application, 0).rewrites;
         let it = self.connection(n, connection);
         let expected = it.prepared.last().map_or(&known, |(.., after)| after);
@@ -317,12 +317,12 @@ impl World {
         call: CallId,
     ) {
         let has_faults = self.phase == WorldPhase::Faults;
-        let mut takes = self.chance.below(10 * MS);
+        let mut takes = self.rng.below(10 * MS);
         let mut answer = HookAnswer::Yes;
-        match self.chance.below(200) {
+        match self.rng.below(200) {
             0 if has_faults => takes = 2 * DEADLINE_MS * MS,
             1 | 2 => self.schedule(n, takes / 2, ApplicationEvent::Dies(connection)),
-            3..8 if self.profile.refusals > 0 => {
+            3..8 if self.profile.refusal_rate > 0 => {
                 let (reason, app_tag) = ("rejected".to_owned(), Some("simulated".to_owned()));
                 let tag = call.0.is_multiple_of(2).then(|| "in-use".to_owned());
                 answer = HookAnswer::Refuses { reason, tag, app_tag, path: None };
@@ -343,8 +343,8 @@ impl World {
         revision: Revision,
         change: &ProposedChange,
     ) -> Result<(), Violation> {
-        let known = self.applications(n).knows.replace((revision, change.after.clone()));
-        let is_apart = self.may_be_apart(n) || change.is_provisional;
+        let known = self.applications(n).configuration.replace((revision, change.after.clone()));
+        let is_apart = self.may_differ_from_log(n) || change.is_provisional;
         self.applications(n).has_fallen_back = change.is_provisional;
         let is_next = |last| last < revision || last == revision && is_apart;
         let follows = known.is_some_and(|(last, tree)| is_next(last) && tree == change.before);
@@ -356,8 +356,10 @@ impl World {
         }
         let (member, was_asked) = (self.nodes[n].incarnation, self.had_to_validate(n, revision));
         for application in 0..SUBSCRIPTIONS.len() {
-            let seen =
-                (self.part(application, &change.before), self.part(application, &change.after));
+            let seen = (
+                self.subscribed_values(application, &change.before),
+                self.subscribed_values(application, &change.after),
+            );
             let mut must_agree = self.is_required(n, application);
             if let Some((_, it)) = self.connection_of(n, application) {
                 let is_untouched = seen.0 == seen.1 || it.prepared.is_empty();
@@ -368,7 +370,7 @@ impl World {
                 must_agree |= it.is_validating;
             }
             if seen.0 != seen.1 {
-                self.may_edit(n, application, revision);
+                self.maybe_edit(n, application, revision);
             }
             let needs_verdict = must_agree && was_asked && !self.has_written(n, application, &seen);
             if application == REQUIRED && self.had_stand_in(n, &seen) {
@@ -409,21 +411,23 @@ impl World {
         let (node, verdicts) = (&self.nodes[n], &self.oracle.history.verdicts);
         let Some((term, members)) = verdicts.revisions.get(&revision) else { return false };
         let is_recent = |time: u64| self.time - time < PREPARE_TIMEOUT_MS * MS;
-        let restarted = node.life.as_ref().and_then(|life| life.applications.restarted);
+        let restarted_at =
+            node.process.as_ref().and_then(|process| process.applications.restarted_at);
         members.contains(&node.incarnation)
             && verdicts
                 .first_requested
                 .get(&(*term, node.incarnation))
                 .is_none_or(|at| is_recent(*at) && !self.faults.full_disks)
-            && !restarted.is_some_and(is_recent)
+            && !restarted_at.is_some_and(is_recent)
     }
 
     /// Checks that every prepared change ends (S5).
     pub(in crate::sim) fn wait_for_applications(&mut self) -> Result<(), Violation> {
         let end = self.time + (PREPARE_LEASE_MS + PREPARE_TIMEOUT_MS) * MS;
         loop {
-            let lives = self.nodes.iter().filter_map(|node| node.life.as_ref());
-            let mut connections = lives.flat_map(|life| life.applications.connections.values());
+            let processes = self.nodes.iter().filter_map(|node| node.process.as_ref());
+            let mut connections =
+                processes.flat_map(|process| process.applications.connections.values());
             if connections.all(|it| it.prepared.is_empty()) {
                 return Ok(());
             }

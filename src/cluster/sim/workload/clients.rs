@@ -1,12 +1,12 @@
 //! Simulated clients. Each carries out a short plan of requests in one session, and remembers the
 //! replies.
 
-use super::plans::{Action, effective};
+use super::plans::{Action, effect_kind};
 use crate::agent::event::{Answer, Client as Opening, Entropy, ReplyTo, SessionEvent};
 use crate::sim::checks::oracle::OkReply;
 use crate::sim::checks::oracle::{Fate, Violation, ensure};
 use crate::sim::environment::node::NodeInput;
-use crate::sim::model::Spot;
+use crate::sim::model::EditTarget;
 use crate::sim::world::{MS, Sent, World, WorldEvent, WorldPhase};
 use quorate_model::base::cluster::host_keys::HostKeys;
 use quorate_model::base::identity::Identity;
@@ -39,7 +39,7 @@ struct SentRequest {
 pub(in crate::sim) struct SimClient {
     /// The node and the process to which its session is connected.
     pub(in crate::sim) node: usize,
-    pub(in crate::sim) life: u64,
+    pub(in crate::sim) process: u64,
     pub(in crate::sim) session: Option<SessionKey>,
     plan: VecDeque<Action>,
     open_request: Option<SentRequest>,
@@ -52,14 +52,14 @@ pub(in crate::sim) struct SimClient {
     /// The fence of its lock of running, as far as it knows.
     fence: Option<LogIndex>,
     /// The highest revision that it has seen in this session.
-    pub(in crate::sim) seen: Revision,
+    pub(in crate::sim) last_seen: Revision,
 }
 
 impl SimClient {
     pub(in crate::sim) fn new() -> Self {
         Self {
             node: 0,
-            life: 0,
+            process: 0,
             session: None,
             plan: VecDeque::new(),
             open_request: None,
@@ -67,7 +67,7 @@ impl SimClient {
             staged: None,
             staged_at: Revision(0),
             fence: None,
-            seen: Revision(0),
+            last_seen: Revision(0),
         }
     }
 
@@ -87,13 +87,13 @@ impl SimClient {
         self.plan.iter().chain(sent).any(is_wanted)
     }
 
-    fn forget(&mut self) {
+    fn reset(&mut self) {
         *self = Self::new();
     }
 
     /// Returns the node and the process to which its session is connected.
     pub(in crate::sim) fn endpoint(&self) -> (usize, u64) {
-        (self.node, self.life)
+        (self.node, self.process)
     }
 
     /// Returns whether it has no session and waits for no reply.
@@ -114,14 +114,14 @@ impl World {
             return Ok(());
         }
         if self.clients[c].session.is_none() {
-            if self.phase < WorldPhase::Quiet && !self.is_application(c) {
+            if self.phase < WorldPhase::Draining && !self.is_application(c) {
                 self.open(c);
             }
             return Ok(());
         }
         if self.clients[c].plan.is_empty() {
             let plan =
-                if self.phase < WorldPhase::Quiet { self.plan(c) } else { vec![Action::Close] };
+                if self.phase < WorldPhase::Draining { self.plan(c) } else { vec![Action::Close] };
             self.clients[c].plan = plan.into();
         }
         match self.clients[c].plan.pop_front() {
@@ -132,7 +132,7 @@ impl World {
 
     /// Lets a client without a session write and read at a node.
     pub(in crate::sim) fn probe(&mut self, c: usize, n: usize) {
-        self.send_client(c, n, vec![Action::Edit(Spot::Leaf(0)), Action::Read]);
+        self.send_client(c, n, vec![Action::Edit(EditTarget::Leaf(0)), Action::Read]);
     }
 
     /// Lets a client without a session open one at a node and carry out `plan`.
@@ -146,17 +146,17 @@ impl World {
     }
 
     fn open(&mut self, c: usize) {
-        if self.is_visitor(c) && self.chance.below(4) != 0 {
+        if self.is_brief_reader(c) && self.rng.below(4) != 0 {
             return self.act_soon(c, 15 * MS);
         }
 
-        let any = self.chance.index_below(self.nodes.len());
-        self.open_at(c, if self.is_watcher(c) { c } else { any });
+        let any = self.rng.index_below(self.nodes.len());
+        self.open_at(c, if self.is_reader(c) { c } else { any });
     }
 
     fn open_at(&mut self, c: usize, n: usize) {
-        let Some(life) = &self.nodes[n].life else { return self.act_soon(c, 50 * MS) };
-        (self.clients[c].node, self.clients[c].life) = (n, life.number);
+        let Some(process) = &self.nodes[n].process else { return self.act_soon(c, 50 * MS) };
+        (self.clients[c].node, self.clients[c].process) = (n, process.number);
         let client = Opening {
             identity: Identity {
                 recovery: self.profile.has_views || self.phase == WorldPhase::Probe,
@@ -180,14 +180,14 @@ impl World {
     ) {
         self.next_reply += 1;
         let reply = ReplyTo(self.next_reply);
-        self.say_request(c, reply, action.as_ref(), value.as_ref());
+        self.trace_request(c, reply, action.as_ref(), value.as_ref());
         let (floor, term) = (self.oracle.acknowledged, self.oracle.last_term());
         let client = &mut self.clients[c];
         client.open_request =
             Some(SentRequest { reply, action, value, since: self.time, floor, term });
         let n = client.node;
         self.replies.insert(reply, c);
-        self.give(n, NodeInput::Request(reply, event));
+        self.feed_input(n, NodeInput::Request(reply, event));
     }
 
     fn perform(&mut self, c: usize, action: Action) -> Result<(), Violation> {
@@ -205,10 +205,10 @@ impl World {
             Action::Edit(spot) => edit(Datastore::Running, self.model.set(spot, &written)),
             Action::Stage(spot) => edit(Datastore::Candidate, self.model.set(spot, &written)),
             Action::Remove(spot) => edit(Datastore::Running, self.model.remove(spot)),
-            Action::Again(ref sent) => {
-                edit(Datastore::Running, self.model.set(sent.spot, &sent.value))
+            Action::Retry(ref sent) => {
+                edit(Datastore::Running, self.model.set(sent.target, &sent.value))
             }
-            Action::Invalid => edit(Datastore::Running, self.model.invalid()),
+            Action::Invalid => edit(Datastore::Running, self.model.invalid_edit()),
             Action::Validate => Request::Validate { source },
             Action::Discard => Request::DiscardChanges,
             Action::Commit => commit(None, None),
@@ -220,14 +220,14 @@ impl World {
             Action::Lock(target) => Request::Lock { target },
             Action::Unlock(target) => Request::Unlock { target },
             Action::Transfer(_)
-            | Action::Expel(_)
+            | Action::RemoveMember(_)
             | Action::Policy(_)
             | Action::FinishUpgrade
-            | Action::Operate(_) => {
-                return self.operate(c, action);
+            | Action::Admin(_) => {
+                return self.send_operator_request(c, action);
             }
             Action::View(action) => return self.perform_in_view(c, session, action),
-            Action::Kill => match self.victim(c) {
+            Action::KillSession => match self.victim(c) {
                 Some(session) => Request::KillSession { session },
                 None => return self.next(c),
             },
@@ -236,18 +236,18 @@ impl World {
                 return Ok(());
             }
             Action::Sleep(wait) => {
-                let hurries = self.phase >= WorldPhase::Quiet;
+                let hurries = self.phase >= WorldPhase::Draining;
                 self.act_soon(c, if hurries { wait.min(100 * MS) } else { wait });
                 return Ok(());
             }
             Action::Close => Request::CloseSession,
-            Action::Vanish => return self.vanish(c),
+            Action::Disconnect => return self.drop_transport(c),
         };
         if let Some(value) = &value {
             self.oracle.fates.insert(value.clone(), Fate::Maybe);
         }
         let message_id = format!("{}", self.next_reply);
-        let transaction = self.name_for(c, &action, &written);
+        let transaction = self.key_for(c, &action, &written);
         let event = SessionEvent::Request {
             scope: ViewScope::default(),
             conditions: Default::default(),
@@ -256,8 +256,8 @@ impl World {
             transaction,
             request,
         };
-        let echoes =
-            self.profile.echoes && matches!(action, Action::Confirm { persist_id: Some(_) });
+        let echoes = self.profile.duplicates_confirms
+            && matches!(action, Action::Confirm { persist_id: Some(_) });
         let again = echoes.then(|| action.clone());
         self.send_request(c, Some(action), value, event);
         again.map_or(Ok(()), |action| self.echo(action))
@@ -265,12 +265,13 @@ impl World {
 
     /// Returns the name of an edit, if clients name their edits. A repeated edit keeps its name and
     /// states its age.
-    fn name_for(&mut self, c: usize, action: &Action, value: &str) -> Option<IdempotencyKey> {
+    fn key_for(&mut self, c: usize, action: &Action, value: &str) -> Option<IdempotencyKey> {
         let came = self.nodes[self.clients[c].node].clock.now(self.time).monotonic;
         match action {
-            Action::Edit(spot) if self.profile.repeats => {
-                let sent = Sent { client: c, spot: *spot, value: value.to_owned(), at: self.time };
-                self.sent.push(sent);
+            Action::Edit(spot) if self.profile.retries => {
+                let sent =
+                    Sent { client: c, target: *spot, value: value.to_owned(), at: self.time };
+                self.sent_edits.push(sent);
                 let request = RequestDigest::default();
                 Some(IdempotencyKey {
                     name: value.to_owned(),
@@ -279,7 +280,7 @@ impl World {
                     request,
                 })
             }
-            Action::Again(sent) => {
+            Action::Retry(sent) => {
                 let age_s = u32::try_from((self.time - sent.at) / (1000 * MS)).ok();
                 self.oracle.counts.repeated += 1;
                 let request = RequestDigest::default();
@@ -295,21 +296,21 @@ impl World {
             client.session.is_some() && client.open_request.is_none() && !client.candidate
         };
         let mut others = (0..self.clients.len())
-            .filter(|other| !self.is_watcher(*other) && !self.is_application(*other));
+            .filter(|other| !self.is_reader(*other) && !self.is_application(*other));
         match others.find(|other| is_free(&self.clients[*other])) {
             Some(other) => self.perform(other, action),
             None => Ok(()),
         }
     }
 
-    fn operate(&mut self, c: usize, action: Action) -> Result<(), Violation> {
+    fn send_operator_request(&mut self, c: usize, action: Action) -> Result<(), Violation> {
         let request = match &action {
             Action::Transfer(to) => {
                 ClusterRequest::TransferLeadership { to: to.map(|n| self.nodes[n].name.clone()) }
             }
-            Action::Expel(name) => ClusterRequest::Remove { member: Some(name.clone()) },
+            Action::RemoveMember(name) => ClusterRequest::Remove { member: Some(name.clone()) },
             Action::Policy(policy) => ClusterRequest::SetPolicy { policy: *policy },
-            Action::Operate(request) => request.clone(),
+            Action::Admin(request) => request.clone(),
             _ => ClusterRequest::FinishUpgrade,
         };
         let Some(session) = self.clients[c].session else { return Ok(()) };
@@ -319,24 +320,24 @@ impl World {
     }
 
     pub(in crate::sim) fn next(&mut self, c: usize) -> Result<(), Violation> {
-        let wait = self.chance.below(20 * MS);
+        let wait = self.rng.below(20 * MS);
         self.act_soon(c, wait);
         Ok(())
     }
 
     /// Returns the session of a random other client, if it has one.
     fn victim(&mut self, c: usize) -> Option<quorate_model::base::ids::SessionId> {
-        let other = self.chance.index_below(self.clients.len());
+        let other = self.rng.index_below(self.clients.len());
         self.clients.get(other).filter(|_| other != c)?.session.map(|session| session.id)
     }
 
     /// Closes the transport of a client, even if a request is in progress.
-    fn vanish(&mut self, c: usize) -> Result<(), Violation> {
+    fn drop_transport(&mut self, c: usize) -> Result<(), Violation> {
         let SimClient { node, session: Some(session), .. } = self.clients[c] else { return Ok(()) };
         self.next_reply += 1;
         let reply = ReplyTo(self.next_reply);
-        self.say(format_args!("client {c} closes its connection"));
-        self.give(node, NodeInput::Request(reply, SessionEvent::Ended(session)));
+        self.trace(format_args!("client {c} closes its connection"));
+        self.feed_input(node, NodeInput::Request(reply, SessionEvent::Ended(session)));
         self.lost_session(c)
     }
 
@@ -347,23 +348,23 @@ impl World {
             self.replies.remove(&open_request.reply);
             self.oracle.counts.unknown += 1;
             if let (Some(session), Some(what)) =
-                (self.clients[c].session, effective(&open_request.action))
+                (self.clients[c].session, effect_kind(&open_request.action))
             {
                 self.oracle.record_reply(session, what, false)?;
             }
         }
-        self.clients[c].forget();
-        let wait = 20 * MS + self.chance.below(300 * MS);
+        self.clients[c].reset();
+        let wait = 20 * MS + self.rng.below(300 * MS);
         self.act_soon(c, wait);
         Ok(())
     }
 
     /// Ends all sessions of a process that has crashed.
-    pub(in crate::sim) fn sessions_lost(&mut self, n: usize, life: u64) -> Result<(), Violation> {
+    pub(in crate::sim) fn sessions_lost(&mut self, n: usize, pid: u64) -> Result<(), Violation> {
         for c in 0..self.clients.len() {
             let client = &self.clients[c];
             let there = client.session.is_some() || client.open_request.is_some();
-            if there && (client.node, client.life) == (n, life) {
+            if there && (client.node, client.process) == (n, pid) {
                 self.lost_session(c)?;
             }
         }
@@ -385,7 +386,7 @@ impl World {
                 // the session.
                 self.next_reply += 1;
                 let reply = ReplyTo(self.next_reply);
-                self.give(n, NodeInput::Request(reply, SessionEvent::Ended(key)));
+                self.feed_input(n, NodeInput::Request(reply, SessionEvent::Ended(key)));
                 self.lost_session(c)?;
             }
         }
@@ -393,7 +394,7 @@ impl World {
     }
 
     /// Handles the reply of a node.
-    pub(in crate::sim) fn answered(
+    pub(in crate::sim) fn on_answer(
         &mut self,
         n: usize,
         reply: ReplyTo,
@@ -402,9 +403,9 @@ impl World {
         let answer = answer.without_revision();
         if self.report_answered(n, reply, &answer)?
             || self.join_answered(reply, &answer)?
-            || self.device.answered(reply, &answer)
+            || self.device.store_answer(reply, &answer)
             || self.share_answered(n, reply, &answer)?
-            || self.proof_answered(reply, &answer)?
+            || self.read_index_answered(reply, &answer)?
         {
             return Ok(());
         }
@@ -414,7 +415,7 @@ impl World {
         else {
             return Ok(());
         };
-        self.say(format_args!("client {c} at {n} receives {}", brief(&answer)));
+        self.trace(format_args!("client {c} at {n} receives {}", brief(&answer)));
         let known = match &answer {
             Answer::Errors(errors) => !errors.iter().any(|error| error.is(AppTag::OutcomeUnknown)),
             _ => true,
@@ -422,7 +423,7 @@ impl World {
         match (&answer, &open_request.action) {
             (Answer::Opened(session), None) => self.clients[c].session = Some(*session),
             (_, None) => {
-                self.clients[c].forget();
+                self.clients[c].reset();
                 self.act_soon(c, 100 * MS);
                 return Ok(());
             }
@@ -440,7 +441,7 @@ impl World {
         let Some(action) = &open_request.action else { return Ok(()) };
         self.oracle.counts.acknowledged += 1;
         let Some(session) = self.clients[c].session else { return Ok(()) };
-        if let Some(what) = effective(&Some(action.clone())) {
+        if let Some(what) = effect_kind(&Some(action.clone())) {
             self.oracle.record_reply(session, what, true)?;
         }
         let is_own_edit = self.is_application(c) && matches!(action, Action::Edit(_));
@@ -450,27 +451,24 @@ impl World {
         match action {
             Action::Edit(_) => {
                 let value = open_request.value.as_deref().unwrap_or_default();
-                let revision = self.oracle.acknowledged(
-                    n,
-                    &self.nodes,
-                    OkReply { value, fence, waited_us },
-                )?;
-                client.seen = client.seen.max(revision);
+                let revision =
+                    self.oracle.check_ok(n, &self.nodes, OkReply { value, fence, waited_us })?;
+                client.last_seen = client.last_seen.max(revision);
             }
             // The client has sent this change before. It does not matter which copy was committed: the
             // reply to either of them means that the change took effect.
-            Action::Again(sent) => {
+            Action::Retry(sent) => {
                 let of = OkReply { value: &sent.value, fence: None, waited_us };
-                self.oracle.acknowledged(n, &self.nodes, of)?;
+                self.oracle.check_ok(n, &self.nodes, of)?;
             }
-            Action::Remove(spot) => self.oracle.history.was_absent(*spot, open_request.floor)?,
+            Action::Remove(spot) => self.oracle.history.check_absent(*spot, open_request.floor)?,
             Action::Transfer(to) => {
                 self.oracle.counts.transfers += 1;
                 // Another node may have the name of one that is gone.
                 let to = to.filter(|to| !self.nodes[*to].is_gone);
-                to.map_or(Ok(()), |to| self.oracle.took_over(to, open_request.term))?;
+                to.map_or(Ok(()), |to| self.oracle.check_transfer(to, open_request.term))?;
             }
-            Action::Expel(name) => {
+            Action::RemoveMember(name) => {
                 let member = self.oracle.history.last_state().member_named(name);
                 ensure("S18", member.is_none(), || {
                     format!("the removal of {name} was acknowledged, but it is still a member")
@@ -481,17 +479,17 @@ impl World {
             Action::Stage(_) if client.candidate => client.staged.clone_from(&open_request.value),
             Action::Commit | Action::CommitConfirmed { .. } => {
                 if let Some(value) = client.staged.take() {
-                    let revision = self.oracle.acknowledged(
+                    let revision = self.oracle.check_ok(
                         n,
                         &self.nodes,
                         OkReply { value: &value, fence, waited_us },
                     )?;
-                    client.seen = client.seen.max(revision);
+                    client.last_seen = client.last_seen.max(revision);
                 }
             }
             Action::Discard => {
                 if let Some(value) = client.staged.take() {
-                    self.oracle.denied(&value)?;
+                    self.oracle.record_refusal(&value)?;
                 }
             }
             Action::Lock(Datastore::Running) => {
@@ -504,7 +502,7 @@ impl World {
                 client.staged = None;
             }
             Action::Close => {
-                self.clients[c].forget();
+                self.clients[c].reset();
             }
             _ => {}
         }
@@ -514,10 +512,10 @@ impl World {
     fn refused(&mut self, c: usize, action: &Action, value: Option<&str>) -> Result<(), Violation> {
         self.oracle.counts.refused += 1;
         if let Some(value) = value {
-            self.oracle.denied(value)?;
+            self.oracle.record_refusal(value)?;
             // The client knows that the change did not take effect, so the value must never be
             // seen.
-            self.sent.retain(|sent| sent.value != value);
+            self.sent_edits.retain(|sent| sent.value != value);
         }
         let client = &mut self.clients[c];
         match action {
@@ -530,7 +528,7 @@ impl World {
                 client.plan = rest.into();
             }
             // The node has ended the session, but does not know yet what happens to the locks.
-            Action::Close => client.forget(),
+            Action::Close => client.reset(),
             // Without the candidate, the plan cannot continue.
             Action::Discard => client.plan.clear(),
             _ => {}
@@ -541,18 +539,18 @@ impl World {
     fn unknown(&mut self, c: usize, open_request: &SentRequest) -> Result<(), Violation> {
         self.oracle.counts.unknown += 1;
         if let (Some(session), Some(what)) =
-            (self.clients[c].session, effective(&open_request.action))
+            (self.clients[c].session, effect_kind(&open_request.action))
         {
             self.oracle.record_reply(session, what, false)?;
         }
         self.clients[c].staged = None;
         if open_request.action == Some(Action::Close) {
-            self.clients[c].forget();
+            self.clients[c].reset();
         }
         Ok(())
     }
 
-    fn say_request(
+    fn trace_request(
         &mut self,
         c: usize,
         reply: ReplyTo,
@@ -561,7 +559,7 @@ impl World {
     ) {
         let (n, session) = (self.clients[c].node, self.clients[c].session);
         let session = session.map(|session| session.id.0);
-        self.say(format_args!(
+        self.trace(format_args!(
             "client {c} session {session:?} sends request {} to {n}: {action:?} {value:?}",
             reply.0
         ));

@@ -8,11 +8,11 @@ use crate::replication::entry::{Body, Decision, LayoutChange};
 use crate::replication::state::{LockTarget, State};
 use crate::rules::Rule;
 use crate::rules::Rules;
-use crate::sim::QUIET_US;
+use crate::sim::DRAIN_US;
 use crate::sim::checks::confirmed::Transition;
-use crate::sim::checks::history::{History, restores};
+use crate::sim::checks::history::{History, is_rollback_step};
 use crate::sim::checks::oracle::{Violation, ensure};
-use crate::sim::model::{Model, SPOTS};
+use crate::sim::model::{Model, TARGETS};
 use crate::sim::world::{MS, World};
 use quorate_model::base::ids::{LogIndex, Revision, SessionKey};
 use quorate_model::datastore::apply::apply_edit;
@@ -47,7 +47,7 @@ pub(in crate::sim) enum ViewAction {
 }
 
 /// The request of a client.
-pub(in crate::sim) struct Intent {
+pub(in crate::sim) struct ViewRequest {
     member: SmolStr,
     /// The revision that its node had at the time, or when the candidate was edited.
     since: Revision,
@@ -113,7 +113,7 @@ impl History {
     ) -> Result<(), Violation> {
         let Transition { before, after } = change;
         let is_undone = match body {
-            Body::Decision(decision) => restores(decision),
+            Body::Decision(decision) => is_rollback_step(decision),
             _ => before.confirmed.is_some() && after.confirmed.is_none(),
         };
         if is_undone || after.running.layout().is_none() {
@@ -237,9 +237,8 @@ impl World {
             ];
         }
         let names = state.running.view_names(&state.member_names());
-        let (revision, other) =
-            (state.revision, names[self.chance.index_below(names.len())].clone());
-        let member = (self.chance.below(3) == 0).then(|| other.clone());
+        let (revision, other) = (state.revision, names[self.rng.index_below(names.len())].clone());
+        let member = (self.rng.below(3) == 0).then(|| other.clone());
         let (scope, value) = (ViewScope { member, is_local: false }, self.next_value(0));
         let on_candidate = |steps: Vec<Action>| {
             [
@@ -249,18 +248,18 @@ impl World {
             ]
             .concat()
         };
-        let action = match self.chance.below(40) {
+        let action = match self.rng.below(40) {
             0..18 => {
                 let xml = self.device_edit() + &self.device_edit();
                 ViewAction::Edit(
                     scope,
                     xml,
-                    Some(self.chance.index_below(2 * SPOTS)).filter(|it| *it < SPOTS),
+                    Some(self.rng.index_below(2 * TARGETS)).filter(|it| *it < TARGETS),
                 )
             }
             18..26 => {
                 // The checks for applications know nothing about changes without a revision.
-                let is_local = self.profile.cast == ApplicationMix::Nobody;
+                let is_local = self.profile.app_mix == ApplicationMix::Absent;
                 ViewAction::Edit(
                     ViewScope { is_local, ..scope },
                     format!("<hostname>{value}</hostname>"),
@@ -269,7 +268,7 @@ impl World {
             }
             26..30 => {
                 return on_candidate(vec![
-                    Action::Sleep(self.chance.below(100 * MS)),
+                    Action::Sleep(self.rng.below(100 * MS)),
                     View(ViewAction::Commit),
                 ]);
             }
@@ -281,7 +280,7 @@ impl World {
             }
             31..35 => ViewAction::Restore(
                 scope,
-                Revision(revision.0.saturating_sub(self.chance.below(8)).max(1)),
+                Revision(revision.0.saturating_sub(self.rng.below(8)).max(1)),
             ),
             35..37 => ViewAction::Layout(DataClass::Local),
             37..39 => ViewAction::Layout(DataClass::Shared),
@@ -292,14 +291,10 @@ impl World {
 
     /// Returns a random edit of one node of `d`.
     fn device_edit(&mut self) -> String {
-        let name = NAMES[self.chance.index_below(NAMES.len())];
+        let name = NAMES[self.rng.index_below(NAMES.len())];
         let node =
-            ["vrfs", "vrfs", "ifs", "ifs", "uplink", "home", "motd"][self.chance.index_below(7)];
-        if self.chance.below(4) == 0 {
-            remove(node, name)
-        } else {
-            format!("<{node}>{name}</{node}>")
-        }
+            ["vrfs", "vrfs", "ifs", "ifs", "uplink", "home", "motd"][self.rng.index_below(7)];
+        if self.rng.below(4) == 0 { remove(node, name) } else { format!("<{node}>{name}</{node}>") }
     }
 
     /// Sends a request about node-local data.
@@ -310,20 +305,20 @@ impl World {
         action: ViewAction,
     ) -> Result<(), Violation> {
         let (node, message_id) = (&self.nodes[self.clients[c].node], self.next_reply.to_string());
-        let since = node.life.as_ref().map_or(Revision(0), |life| life.agent.revision());
+        let since = node.process.as_ref().map_or(Revision(0), |process| process.agent.revision());
         let mut intent =
-            Intent { member: node.name.as_str().into(), since, edit: None, restored: None };
+            ViewRequest { member: node.name.as_str().into(), since, edit: None, restored: None };
         let edit_of =
             |xml: &str| read_fragment(&format!("<d xmlns='urn:m'>{xml}</d>"), &self.model.schema);
         let edit = |target, edit| {
             Ok(Request::EditConfig { target, test_option: TestOption::Unstated, edit })
         };
         let (scope, request) = match action.clone() {
-            ViewAction::Edit(scope, xml, spot) => {
+            ViewAction::Edit(scope, xml, edit_target) => {
                 // The same node can be in it twice.
                 let Ok(mut content) = edit_of(&xml) else { return self.next(c) };
-                let shared =
-                    spot.map(|it| self.model.set(self.model.spot(it), &format!("v.{message_id}")));
+                let shared = edit_target
+                    .map(|it| self.model.set(self.model.target_at(it), &format!("v.{message_id}")));
                 content.nodes.extend(shared.into_iter().flat_map(|it| it.nodes));
                 intent.edit = Some(content.clone());
                 (scope, edit(Datastore::Running, content))
@@ -403,10 +398,10 @@ impl World {
     }
 
     /// Repairs the views of new members, and waits until all participants use running again (V2).
-    pub(in crate::sim) fn settle_views(&mut self) -> Result<(), Violation> {
-        self.profile.refusals = 0;
-        let end = self.time + 2 * QUIET_US;
-        while let Some(n) = self.members().into_iter().find(|n| !self.has_settled(*n)) {
+    pub(in crate::sim) fn repair_views(&mut self) -> Result<(), Violation> {
+        self.profile.refusal_rate = 0;
+        let end = self.time + 2 * DRAIN_US;
+        while let Some(n) = self.members().into_iter().find(|n| !self.uses_running(*n)) {
             ensure("V2", self.time < end, || {
                 format!("the view of {n} is invalid, or its participants use another one")
             })?;
@@ -428,14 +423,14 @@ impl World {
         self.oracle.history.device(self.oracle.history.last_state(), &self.nodes[n].name).is_valid()
     }
 
-    fn has_settled(&self, n: usize) -> bool {
+    fn uses_running(&self, n: usize) -> bool {
         let (node, running) = (&self.nodes[n], &self.oracle.history.last_state().running);
-        let mut participants = node.life.iter().flat_map(|life| &life.participants);
+        let mut participants = node.process.iter().flat_map(|process| &process.participants);
         self.has_valid_view(n)
             && node
-                .life
+                .process
                 .iter()
-                .flat_map(|life| &life.published)
+                .flat_map(|process| &process.published)
                 .all(|it| it.view.provisional.is_none())
             && participants.all(|it| it.uses(&running.view(&node.name)))
     }
@@ -449,7 +444,7 @@ impl World {
                 || self
                     .clients
                     .iter()
-                    .any(|client| client.intends(|it| *it == Action::Expel(name.to_owned())))
+                    .any(|client| client.intends(|it| *it == Action::RemoveMember(name.to_owned())))
         };
         state.running.owners().find(|name| !is_used(name)).map(SmolStr::to_string)
     }

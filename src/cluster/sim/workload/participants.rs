@@ -10,9 +10,9 @@ use crate::replication::entry::Decision;
 use crate::replication::state::{Member, State};
 use crate::sim::checks::history::History;
 use crate::sim::checks::oracle::{Violation, ensure};
-use crate::sim::environment::node::Life;
+use crate::sim::environment::node::SimProcess;
 use crate::sim::pair::DRIVER;
-use crate::sim::scripted::validators::FIRST_GUARD;
+use crate::sim::scripted::validators::FIRST_VALIDATOR;
 use crate::sim::world::{MS, World, WorldEvent};
 use quorate_model::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, ProposedChange};
 use quorate_model::base::ids::{Digest, Incarnation, Revision, Term};
@@ -25,17 +25,17 @@ const DEADLINE_MS: u64 = 200;
 const SLOW_START_US: u64 = 3_000 * MS;
 
 /// A participant in one process of a node.
-pub(in crate::sim) struct Scripted {
+pub(in crate::sim) struct SimParticipant {
     registration: LocalParticipant,
     /// The latest configuration that it has received.
-    knows: Option<(Revision, Tree)>,
+    configuration: Option<(Revision, Tree)>,
     /// The changes that it has prepared, oldest first.
-    prepared: VecDeque<Prepared>,
+    prepared: VecDeque<PreparedChange>,
     /// True if the next commit is of a change from its pipeline.
     is_decided: bool,
 }
 
-struct Prepared {
+struct PreparedChange {
     call: CallId,
     term: Term,
     after: Tree,
@@ -46,10 +46,10 @@ pub(in crate::sim) fn have_pipelines(seed: u64) -> bool {
     seed >= 2_000 && (seed % 20 == 7 || seed % 60 == 18)
 }
 
-impl Scripted {
+impl SimParticipant {
     /// Creates `count` participants for a node.
-    pub(in crate::sim) fn all(count: u32, seed: u64) -> Vec<Scripted> {
-        (0..count).map(|number| Scripted::new(number, have_pipelines(seed))).collect()
+    pub(in crate::sim) fn all(count: u32, seed: u64) -> Vec<SimParticipant> {
+        (0..count).map(|number| SimParticipant::new(number, have_pipelines(seed))).collect()
     }
 
     fn new(number: u32, has_pipeline: bool) -> Self {
@@ -62,7 +62,7 @@ impl Scripted {
             rewrites: number == 1 && !has_pipeline,
             has_pipeline,
         };
-        Self { registration, knows: None, prepared: VecDeque::new(), is_decided: false }
+        Self { registration, configuration: None, prepared: VecDeque::new(), is_decided: false }
     }
 
     pub(in crate::sim) fn registration(&self) -> LocalParticipant {
@@ -71,22 +71,22 @@ impl Scripted {
 
     /// Returns whether it has received a configuration.
     pub(in crate::sim) fn is_configured(&self) -> bool {
-        self.knows.is_some()
+        self.configuration.is_some()
     }
 
     /// Returns the latest configuration that it has received.
     pub(in crate::sim) fn configuration(&self) -> Option<&Tree> {
-        self.knows.as_ref().map(|(_, tree)| tree)
+        self.configuration.as_ref().map(|(_, tree)| tree)
     }
 
     /// Returns whether this is the latest configuration that it has received.
     pub(in crate::sim) fn uses(&self, view: &Tree) -> bool {
-        self.knows.as_ref().is_some_and(|(_, tree)| tree == view)
+        self.configuration.as_ref().is_some_and(|(_, tree)| tree == view)
     }
 
     /// Receives a complete configuration, at the start or again later.
     fn started(&mut self, revision: Revision, tree: Tree) {
-        self.knows = Some((revision, tree));
+        self.configuration = Some((revision, tree));
         self.prepared.clear();
     }
 
@@ -101,7 +101,7 @@ impl Scripted {
         let fits =
             below.is_none_or(|it| self.registration.has_pipeline && it.after == change.before);
         ensure("S5", fits, || "a participant was asked to prepare twice".to_owned())?;
-        self.prepared.push_back(Prepared { call, term, after: change.after });
+        self.prepared.push_back(PreparedChange { call, term, after: change.after });
         Ok(self.prepared.len() > 1)
     }
 
@@ -126,7 +126,7 @@ impl Scripted {
     /// change, or if the change was not made on the data that the participant has.
     fn committed(&mut self, revision: Revision, change: &ProposedChange) -> Result<(), Violation> {
         let name = &self.registration.name;
-        let Some((last, tree)) = &self.knows else {
+        let Some((last, tree)) = &self.configuration else {
             return Err(Violation::new(
                 "S15",
                 format!("{name} is told of revision {revision} before its start"),
@@ -142,7 +142,7 @@ impl Scripted {
                  {revision}"
             )
         })?;
-        self.knows = Some((revision, change.after.clone()));
+        self.configuration = Some((revision, change.after.clone()));
         if !self.registration.has_pipeline {
             self.prepared.clear();
         }
@@ -164,7 +164,9 @@ impl History {
         before: &State,
     ) -> Result<(), Violation> {
         let Position { index, term } = position;
-        let Some(reach) = self.reach.get(&LogPosition { index, term }) else { return Ok(()) };
+        let Some(reach) = self.reachable_members.get(&LogPosition { index, term }) else {
+            return Ok(());
+        };
         let is_up = |it: &Incarnation| before.member(*it).is_some_and(|member| member.is_up);
         let asked = reach.iter().copied().filter(is_up).collect();
         self.verdicts.revisions.insert(Revision(before.revision.0 + 1), (term, asked));
@@ -191,11 +193,11 @@ impl World {
     /// Decides whether the participant rejects the call. Within one term, it gives the same answer
     /// for the same change, until the run ends all refusals. If it rejects a change that needs the
     /// consent of all participants, the change must fail (S2).
-    fn refuses(&mut self, n: usize, call: &HookCall) -> bool {
+    fn decide_refusal(&mut self, n: usize, call: &HookCall) -> bool {
         let (stage, change) = match &call.call {
             Hook::Validate { change, .. } => (1, change),
             Hook::Prepare { change, .. } => (2, change),
-            Hook::Rewrite { .. } => return self.chance.below(100) < self.profile.refusals,
+            Hook::Rewrite { .. } => return self.rng.below(100) < self.profile.refusal_rate,
             Hook::Start { .. }
             | Hook::Commit { .. }
             | Hook::Abort { .. }
@@ -205,15 +207,15 @@ impl World {
             | Hook::Role(_)
             | Hook::Refused => return false,
         };
-        let Some(life) = &self.nodes[n].life else { return false };
-        let seen = life.agent.inspect();
-        let term = seen.validation_term.unwrap_or(seen.term);
+        let Some(process) = &self.nodes[n].process else { return false };
+        let inspection = process.agent.inspect();
+        let term = inspection.validation_term.unwrap_or(inspection.term);
         let result = self.model.digest(&change.after);
         let member = self.nodes[n].incarnation;
         self.oracle.history.validation_requests.insert((term, result, member));
         let who = format!("{n} {} {stage} {term} {result}", call.participant.0);
-        let mut chance = SplitMix64::new(u64::from(crc32fast::hash(who.as_bytes())));
-        let refuses = chance.below(100) < self.profile.refusals;
+        let mut rng = SplitMix64::new(u64::from(crc32fast::hash(who.as_bytes())));
+        let refuses = rng.below(100) < self.profile.refusal_rate;
 
         let vetoes = self.oracle.history.vetoes.entry((term, result, member)).or_default();
         if refuses {
@@ -226,44 +228,48 @@ impl World {
 
     /// Remembers the members to which a leader was connected all the time while it created these
     /// entries.
-    pub(in crate::sim) fn record_reach(&mut self, n: usize, effects: &Effects) {
+    pub(in crate::sim) fn record_reachable(&mut self, n: usize, effects: &Effects) {
         let own = self.nodes[n].incarnation;
-        let Some(life) = &mut self.nodes[n].life else { return };
-        let new = std::mem::take(&mut life.new_peers);
-        let seen = life.agent.inspect();
-        if self.participants == 0 && self.profile.cast == ApplicationMix::Nobody {
+        let Some(process) = &mut self.nodes[n].process else { return };
+        let new = std::mem::take(&mut process.new_peers);
+        let inspection = process.agent.inspect();
+        if self.participants == 0 && self.profile.app_mix == ApplicationMix::Absent {
             return;
         }
         let reach: BTreeSet<Incarnation> =
-            seen.connected_peers.difference(&new).copied().chain([own]).collect();
+            inspection.connected_peers.difference(&new).copied().chain([own]).collect();
         let entries = effects.persist.iter().flat_map(|persist| &persist.write.entries);
-        for entry in entries.filter(|entry| Some(entry.term) == seen.leader_term) {
+        for entry in entries.filter(|entry| Some(entry.term) == inspection.leader_term) {
             let position = LogPosition { index: entry.index, term: entry.term };
-            self.oracle.history.reach.insert(position, reach.clone());
+            self.oracle.history.reachable_members.insert(position, reach.clone());
         }
     }
 
     /// Handles a call to a participant.
-    pub(in crate::sim) fn call(&mut self, n: usize, call: HookCall) -> Result<(), Violation> {
+    pub(in crate::sim) fn call_participant(
+        &mut self,
+        n: usize,
+        call: HookCall,
+    ) -> Result<(), Violation> {
         if call.participant == DRIVER {
             self.call_driver(n, &call.call);
             return Ok(());
         }
-        if (FIRST_GUARD..ParticipantId::APPLICATIONS).contains(&call.participant) {
-            self.call_guard(n, call.call);
+        if (FIRST_VALIDATOR..ParticipantId::APPLICATIONS).contains(&call.participant) {
+            self.call_validator(n, call.call);
             return Ok(());
         }
         if call.participant >= ParticipantId::FIRST_CONNECTION {
-            if self.profile.cast == ApplicationMix::Nobody {
+            if self.profile.app_mix == ApplicationMix::Absent {
                 return Ok(());
             }
-            self.say(format_args!("{n} calls p{}: {}", call.participant.0, brief(&call.call)));
+            self.trace(format_args!("{n} calls p{}: {}", call.participant.0, brief(&call.call)));
             return self.call_application(n, call);
         }
-        let draw = self.chance.below(100);
-        let refuses = self.refuses(n, &call);
-        self.say(format_args!("{n} calls p{}: {}", call.participant.0, brief(&call.call)));
-        let Some(life) = &mut self.nodes[n].life else { return Ok(()) };
+        let draw = self.rng.below(100);
+        let refuses = self.decide_refusal(n, &call);
+        self.trace(format_args!("{n} calls p{}: {}", call.participant.0, brief(&call.call)));
+        let Some(process) = &mut self.nodes[n].process else { return Ok(()) };
         let number = usize::try_from(call.participant.0).expect("a small number");
         // A start may take long, because only the clients of this node wait for it.
         let is_start = matches!(call.call, Hook::Start { .. });
@@ -271,37 +277,43 @@ impl World {
         let rejection = || HookAnswer::No("rejected by the simulation".to_owned());
         let (id, answer) = match call.call {
             Hook::Start { id, revision, tree, .. } => {
-                life.participants[number].started(revision, tree);
+                process.participants[number].started(revision, tree);
                 (id, HookAnswer::Yes)
             }
             Hook::Commit { revision, change, .. } => {
-                life.participants[number].committed(revision, &change)?;
-                return self.links_follow(n, &change);
+                process.participants[number].committed(revision, &change)?;
+                return self.update_links(n, &change);
             }
-            Hook::Abort { call_id: of } => return life.participants[number].abort(of),
-            Hook::Decided { call_id: of } => return life.participants[number].decided(of),
+            Hook::Abort { call_id: of } => return process.participants[number].abort(of),
+            Hook::Decided { call_id: of } => return process.participants[number].decided(of),
             Hook::Validating | Hook::Late { .. } | Hook::Refused | Hook::Role(_) => return Ok(()),
             Hook::Rewrite { id, .. } if draw >= 85 => {
                 let stamp = self.next_value(n);
-                let edit = self.model.set(crate::sim::model::Spot::Stamp, &stamp);
+                let edit = self.model.set(crate::sim::model::EditTarget::Stamp, &stamp);
                 (id, HookAnswer::Amend(edit))
             }
             Hook::Rewrite { id, .. } | Hook::Validate { id, .. } if !refuses => {
                 (id, HookAnswer::Yes)
             }
             Hook::Prepare { id, change } => {
-                let (participant, seen) = (&mut life.participants[number], life.agent.inspect());
+                let (participant, inspection) =
+                    (&mut process.participants[number], process.agent.inspect());
                 if !refuses || participant.registration.has_pipeline {
-                    let term = seen.validation_term.unwrap_or(seen.term);
+                    let term = inspection.validation_term.unwrap_or(inspection.term);
                     self.oracle.counts.stacked += u64::from(participant.prepare(id, term, change)?);
                 }
                 (id, if refuses { rejection() } else { HookAnswer::Yes })
             }
             Hook::Rewrite { id, .. } | Hook::Validate { id, .. } => (id, rejection()),
         };
-        let late = self.chance.below(100) < 4 && self.profile.refusals > 0;
-        let takes = if late { late_us } else { self.chance.below(20 * MS) };
-        self.for_life(n, takes, |node, life| WorldEvent::Hook { node, life, call: id, answer });
+        let late = self.rng.below(100) < 4 && self.profile.refusal_rate > 0;
+        let takes = if late { late_us } else { self.rng.below(20 * MS) };
+        self.for_process(n, takes, |node, process| WorldEvent::Hook {
+            node,
+            process,
+            call: id,
+            answer,
+        });
         Ok(())
     }
 }
@@ -323,7 +335,7 @@ fn brief(call: &Hook) -> String {
     }
 }
 
-impl Life {
+impl SimProcess {
     /// Checks that no participant still holds a change that a later term has made void.
     pub(in crate::sim) fn check_prepared(&self) -> Result<(), Violation> {
         let applied = self.agent.inspect().applied;

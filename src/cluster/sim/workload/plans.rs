@@ -1,8 +1,8 @@
 //! The plans of simulated clients.
 
 use super::node_local_data::ViewAction;
-use crate::sim::checks::history::Effective;
-use crate::sim::model::{SPOTS, Spot};
+use crate::sim::checks::history::EffectKind;
+use crate::sim::model::{EditTarget, TARGETS};
 use crate::sim::world::{MS, Sent, World, WorldPhase};
 use quorate_model::base::cluster::policy::Policy;
 use quorate_model::datastore::store::Datastore;
@@ -11,13 +11,13 @@ use quorate_model::request::operations::ClusterRequest;
 /// One step of a plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::sim) enum Action {
-    Edit(Spot),
-    Remove(Spot),
+    Edit(EditTarget),
+    Remove(EditTarget),
     /// Sends an edit again, with the same idempotency key.
-    Again(Sent),
+    Retry(Sent),
     /// Sends an edit that validation rejects.
     Invalid,
-    Stage(Spot),
+    Stage(EditTarget),
     Validate,
     Discard,
     Commit,
@@ -39,67 +39,68 @@ pub(in crate::sim) enum Action {
     /// Raises the feature level.
     FinishUpgrade,
     /// Removes a member.
-    Expel(String),
+    RemoveMember(String),
     /// Sets a role, or switches read-only. Or lets a member fall back, or take over.
-    Operate(ClusterRequest),
+    Admin(ClusterRequest),
     View(ViewAction),
-    Kill,
+    KillSession,
     Read,
     Sleep(u64),
     Close,
     /// Closes the transport, even if a request is in progress.
-    Vanish,
+    Disconnect,
 }
 
 impl World {
     /// Returns whether this client only reads. If there are several nodes, each has such a client.
-    pub(in crate::sim) fn is_watcher(&self, c: usize) -> bool {
+    pub(in crate::sim) fn is_reader(&self, c: usize) -> bool {
         self.founders > 1 && c < self.founders
     }
 
     /// Returns whether this watcher opens a session for each read. In between, its node can give
     /// receipts.
-    pub(in crate::sim) fn is_visitor(&self, c: usize) -> bool {
-        self.is_watcher(c) && self.seed % 3 == 1
+    pub(in crate::sim) fn is_brief_reader(&self, c: usize) -> bool {
+        self.is_reader(c) && self.seed % 3 == 1
     }
 
     /// Returns the next plan of a client.
     pub(in crate::sim) fn plan(&mut self, c: usize) -> Vec<Action> {
         use Action::{
-            Commit, Confirm, Discard, Edit, Invalid, Kill, Lock, Read, Remove, Sleep, Stage, Unlock,
+            Commit, Confirm, Discard, Edit, Invalid, KillSession, Lock, Read, Remove, Sleep, Stage,
+            Unlock,
         };
         use Datastore::{Candidate, Running};
-        let mut spot = || {
-            let spots = self.profile.spots;
+        let mut target = || {
+            let spots = self.profile.target_count;
             // If there are only a few places, use both leafs and list entries.
-            let number = (SPOTS - spots) / 2 + self.chance.index_below(spots);
-            self.model.spot(number)
+            let number = (TARGETS - spots) / 2 + self.rng.index_below(spots);
+            self.model.target_at(number)
         };
-        let (a, b) = (spot(), spot());
-        if self.is_visitor(c) {
+        let (a, b) = (target(), target());
+        if self.is_brief_reader(c) {
             return vec![Read, Action::Close];
         }
-        if self.is_watcher(c) {
-            return vec![Read, Sleep(self.chance.below((self.profile.pace - 1) * 20 * MS))];
+        if self.is_reader(c) {
+            return vec![Read, Sleep(self.rng.below((self.profile.slowdown - 1) * 20 * MS))];
         }
-        if self.phase == WorldPhase::Faults && self.chance.below(100) < self.profile.operations {
-            return vec![self.operation()];
+        if self.phase == WorldPhase::Faults && self.rng.below(100) < self.profile.admin_rate {
+            return vec![self.operator_action()];
         }
-        if self.profile.has_views && self.chance.below(3) != 0 {
+        if self.profile.has_views && self.rng.below(3) != 0 {
             return self.plan_in_views();
         }
-        if self.profile.repeats && self.chance.below(3) == 0 {
-            let own: Vec<&Sent> = self.sent.iter().filter(|sent| sent.client == c).collect();
-            if let Some(sent) = own.get(self.chance.index_below(own.len().max(1))) {
-                return vec![Action::Again((*sent).clone()), Read];
+        if self.profile.retries && self.rng.below(3) == 0 {
+            let own: Vec<&Sent> = self.sent_edits.iter().filter(|sent| sent.client == c).collect();
+            if let Some(sent) = own.get(self.rng.index_below(own.len().max(1))) {
+                return vec![Action::Retry((*sent).clone()), Read];
             }
         }
         let longest = if self.profile.is_simple { 50 * MS } else { 300 * MS };
-        let pause = Sleep(self.chance.below(longest * self.profile.pace));
-        if self.chance.below(100) < self.profile.removals {
+        let pause = Sleep(self.rng.below(longest * self.profile.slowdown));
+        if self.rng.below(100) < self.profile.removal_rate {
             return vec![Remove(a), pause];
         }
-        let draw = self.chance.below(if self.profile.is_simple { 34 } else { 100 });
+        let draw = self.rng.below(if self.profile.is_simple { 34 } else { 100 });
         let mut plan = match draw {
             0..28 => vec![Edit(a), Read],
             28..34 => vec![Remove(a)],
@@ -109,36 +110,36 @@ impl World {
             60..65 => vec![Stage(a), pause.clone(), Commit],
             65..67 => vec![Discard],
             67..76 => self.confirmed_commit(c, a),
-            76..80 => match self.tokens.last().cloned() {
+            76..80 => match self.persist_ids.last().cloned() {
                 Some(token) => vec![Confirm { persist_id: Some(token) }],
                 None => vec![Read],
             },
-            80..82 => vec![Kill],
+            80..82 => vec![KillSession],
             82..92 => vec![Read, pause.clone(), Read],
             92..96 => vec![Action::Close],
-            _ => vec![Lock(Running), Edit(a), Action::Vanish],
+            _ => vec![Lock(Running), Edit(a), Action::Disconnect],
         };
         plan.push(pause);
         plan
     }
 
     /// Returns a plan with a confirmed commit.
-    fn confirmed_commit(&mut self, c: usize, a: Spot) -> Vec<Action> {
+    fn confirmed_commit(&mut self, c: usize, a: EditTarget) -> Vec<Action> {
         use Action::{Cancel, CommitConfirmed, Confirm, Lock, Sleep, Stage, Unlock};
         use Datastore::Candidate;
-        let named = self.chance.below(2) == 0;
+        let named = self.rng.below(2) == 0;
         let persist = named.then(|| self.next_value(c));
         if let Some(token) = &persist {
-            self.tokens.push(token.clone());
+            self.persist_ids.push(token.clone());
         }
-        let timeout_s = 1 + u32::try_from(self.chance.below(3)).unwrap_or(0);
+        let timeout_s = 1 + u32::try_from(self.rng.below(3)).unwrap_or(0);
         let mut plan = vec![
             Lock(Candidate),
             Stage(a),
             CommitConfirmed { timeout_s, persist: persist.clone() },
-            Sleep(self.chance.below(1_200 * MS)),
+            Sleep(self.rng.below(1_200 * MS)),
         ];
-        match self.chance.below(4) {
+        match self.rng.below(4) {
             0 => plan.push(Cancel { persist_id: persist }),
             1 => {}
             _ => plan.push(Confirm { persist_id: persist }),
@@ -148,39 +149,39 @@ impl World {
     }
 
     /// Returns a request of an operator.
-    fn operation(&mut self) -> Action {
-        if self.profile.is_growing
-            && self.chance.below(2) == 0
-            && let Some(name) = self.any_member()
+    fn operator_action(&mut self) -> Action {
+        if self.profile.changes_members
+            && self.rng.below(2) == 0
+            && let Some(name) = self.removable_member()
         {
-            return Action::Expel(name);
+            return Action::RemoveMember(name);
         }
-        if self.profile.has_roles && self.chance.below(2) == 0 {
-            return Action::Operate(self.change_of_roles());
+        if self.profile.has_witness && self.rng.below(2) == 0 {
+            return Action::Admin(self.random_role_request());
         }
         if self.pair.is_on {
-            match self.chance.below(16) {
-                0 | 1 => return Action::Operate(ClusterRequest::TestFence),
-                2 => return Action::Operate(self.change_of_roles()),
+            match self.rng.below(16) {
+                0 | 1 => return Action::Admin(ClusterRequest::TestFence),
+                2 => return Action::Admin(self.random_role_request()),
                 _ => {}
             }
         }
-        match self.chance.below(9) {
+        match self.rng.below(9) {
             0..3 => Action::Transfer(None),
-            3..6 => Action::Transfer(Some(self.chance.index_below(self.nodes.len()))),
+            3..6 => Action::Transfer(Some(self.rng.index_below(self.nodes.len()))),
             6 => Action::FinishUpgrade,
-            _ => Action::Policy(Policy::ALL[self.chance.index_below(Policy::ALL.len())]),
+            _ => Action::Policy(Policy::ALL[self.rng.index_below(Policy::ALL.len())]),
         }
     }
 }
 
 /// Returns what the history must show if the action succeeds.
-pub(super) fn effective(action: &Option<Action>) -> Option<Effective> {
+pub(super) fn effect_kind(action: &Option<Action>) -> Option<EffectKind> {
     match action {
-        Some(Action::Lock(Datastore::Running)) => Some(Effective::Lock),
-        Some(Action::Unlock(Datastore::Running)) => Some(Effective::Unlock),
-        Some(Action::Cancel { .. }) => Some(Effective::Cancel),
-        Some(Action::Confirm { persist_id: Some(_) }) => Some(Effective::Confirm),
+        Some(Action::Lock(Datastore::Running)) => Some(EffectKind::Lock),
+        Some(Action::Unlock(Datastore::Running)) => Some(EffectKind::Unlock),
+        Some(Action::Cancel { .. }) => Some(EffectKind::Cancel),
+        Some(Action::Confirm { persist_id: Some(_) }) => Some(EffectKind::Confirm),
         _ => None,
     }
 }

@@ -30,19 +30,20 @@ impl World {
     /// Starts a read: it takes the view while the lease is valid, and checks the lease again before
     /// it answers.
     pub(in crate::sim) fn read(&mut self, c: usize) {
-        let required = self.oracle.shown.max(self.clients[c].seen);
-        let takes = self.chance.below(2 * MS);
+        let required = self.oracle.visible_revision.max(self.clients[c].last_seen);
+        let takes = self.rng.below(2 * MS);
         self.after(takes, WorldEvent::Read { client: c, required });
     }
 
     /// Takes the view, or requests a read index.
-    pub(in crate::sim) fn reading(
+    pub(in crate::sim) fn continue_read(
         &mut self,
         c: usize,
         required: Revision,
     ) -> Result<(), Violation> {
-        let SimClient { node, life, session, .. } = self.clients[c];
-        let Some(own) = self.nodes[node].life.as_ref().filter(|own| own.number == life) else {
+        let SimClient { node, process, session, .. } = self.clients[c];
+        let Some(own) = self.nodes[node].process.as_ref().filter(|own| own.number == process)
+        else {
             return Ok(());
         };
         let Some(session) = session else { return Ok(()) };
@@ -54,13 +55,13 @@ impl World {
             let required = required.max(self.newest_published(node));
             self.next_reply += 1;
             let reply = ReplyTo(self.next_reply);
-            self.proofs.insert(reply, (c, session, required));
+            self.index_reads.insert(reply, (c, session, required));
             let event = SessionEvent::Read { wait_ms: READ_WAIT_MS };
-            self.give(node, NodeInput::Request(reply, event));
+            self.feed_input(node, NodeInput::Request(reply, event));
             return Ok(());
         };
         // Without a leader, participants start with the data from before a confirmed commit.
-        let is_plain = own.course.is_none()
+        let is_plain = own.runner.is_none()
             && shown.view.provisional.is_none()
             && own.agent.inspect().state.confirmed.is_none();
         let differs =
@@ -68,9 +69,9 @@ impl World {
         ensure("S15", !(self.profile.has_views && is_plain && differs), || {
             format!("the participants of {node} do not use running")
         })?;
-        let slow = self.chance.below(20) == 0;
-        let takes = self.chance.below(if slow { 500 * MS } else { 3 * MS });
-        self.for_life(node, takes, |_, _| WorldEvent::Show { client: c, shown, required });
+        let slow = self.rng.below(20) == 0;
+        let takes = self.rng.below(if slow { 500 * MS } else { 3 * MS });
+        self.for_process(node, takes, |_, _| WorldEvent::Show { client: c, shown, required });
         Ok(())
     }
 
@@ -78,7 +79,7 @@ impl World {
     fn newest_published(&self, reader: usize) -> Revision {
         let members =
             (0..self.nodes.len()).filter(|n| self.is_split_off(*n) == self.is_split_off(reader));
-        let shown = members.filter_map(|n| self.nodes[n].life.as_ref()?.published.as_ref());
+        let shown = members.filter_map(|n| self.nodes[n].process.as_ref()?.published.as_ref());
         let newest = shown.map(|shown| shown.revision).max();
         newest.filter(|_| self.rules.hold(Rule::StoredIsSent)).unwrap_or_default()
     }
@@ -86,22 +87,26 @@ impl World {
     /// Handles an answer to a request for a read index. Returns false if `reply` belongs to another
     /// request. If the answer is ok, the view must contain every change that was acknowledged
     /// before the request.
-    pub(in crate::sim) fn proof_answered(
+    pub(in crate::sim) fn read_index_answered(
         &mut self,
         reply: ReplyTo,
         answer: &Answer,
     ) -> Result<bool, Violation> {
-        let Some((c, session, required)) = self.proofs.remove(&reply) else { return Ok(false) };
+        let Some((c, session, required)) = self.index_reads.remove(&reply) else {
+            return Ok(false);
+        };
         let client = &self.clients[c];
         if client.session != Some(session) {
             return Ok(true);
         }
-        let life = self.nodes[client.node].life.as_ref();
-        if let (Answer::Ok, Some(shown)) = (answer, life.and_then(|life| life.published.clone())) {
+        let process = self.nodes[client.node].process.as_ref();
+        if let (Answer::Ok, Some(shown)) =
+            (answer, process.and_then(|process| process.published.clone()))
+        {
             self.oracle.counts.proven += 1;
-            self.has_read(c, &shown, required)?;
+            self.check_read(c, &shown, required)?;
         } else {
-            self.say(format_args!("client {c} may not read"));
+            self.trace(format_args!("client {c} may not read"));
         }
         self.next(c)?;
         Ok(true)
@@ -114,8 +119,9 @@ impl World {
         shown: PublishedView,
         required: Revision,
     ) -> Result<(), Violation> {
-        let SimClient { node, life, session, .. } = self.clients[c];
-        let Some(own) = self.nodes[node].life.as_ref().filter(|own| own.number == life) else {
+        let SimClient { node, process, session, .. } = self.clients[c];
+        let Some(own) = self.nodes[node].process.as_ref().filter(|own| own.number == process)
+        else {
             return Ok(());
         };
         if session.is_none() {
@@ -123,26 +129,26 @@ impl World {
         }
         let now = self.nodes[node].clock.now(self.time);
         if own.may_read(now) {
-            self.has_read(c, &shown, required)?;
+            self.check_read(c, &shown, required)?;
         }
         self.next(c)
     }
 
-    fn has_read(
+    fn check_read(
         &mut self,
         c: usize,
         shown: &PublishedView,
         required: Revision,
     ) -> Result<(), Violation> {
         let (node, revision) = (self.clients[c].node, shown.revision);
-        self.say(format_args!("client {c} at {node} reads revision {revision}"));
+        self.trace(format_args!("client {c} at {node} reads revision {revision}"));
         ensure("S8", revision >= required, || {
             format!(
                 "client {c} at {node} reads revision {revision}, but {required} was acknowledged \
                  before"
             )
         })?;
-        self.clients[c].seen = revision;
-        self.oracle.read(&self.nodes[shown.node].name, revision, &shown.view)
+        self.clients[c].last_seen = revision;
+        self.oracle.check_read(&self.nodes[shown.node].name, revision, &shown.view)
     }
 }

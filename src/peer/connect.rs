@@ -206,8 +206,8 @@ async fn reconnect_loop(ctx: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut S
             (was_connected, closed_cleanly) = (true, link.was_closed_by_peer());
         }
         if ctx.local.name.incarnation < peer.incarnation && std::mem::take(&mut was_connected) {
-            // Both members have noticed that the connection was lost. Let the younger one connect
-            // first.
+            // Both members have noticed that the connection was lost. Let the higher incarnation
+            // connect first.
             sleep(Duration::from_millis(PEER_YIELD_MS)).await;
             if ctx.links.current(peer.incarnation).is_some() {
                 continue;
@@ -295,7 +295,7 @@ async fn proves_removal(ctx: &PeerContext, peer: &PeerAddress, error: &DialError
         && verify_removal(ctx, &peer.address).await
 }
 
-/// Connects to a member at its known address or, if it is not there, at the next one of `fallbacks`.
+/// Connects to a member at its known address or, if it is not there, at the next fallback address.
 async fn connect_with_fallback(
     ctx: &Arc<PeerContext>,
     peer: &PeerAddress,
@@ -319,7 +319,7 @@ async fn connect_with_fallback(
     }
 }
 
-/// Opens the prompt connection and the bulk connection.
+/// Opens the urgent connection and the bulk connection.
 async fn connect(ctx: &Arc<PeerContext>, peer: &PeerAddress) -> Result<(), DialError> {
     let link_id = random::number().map_err(DialError::Random)?;
     let purpose = |lane| ConnectionPurpose::Lane { lane, link_id };
@@ -402,8 +402,8 @@ async fn exchange_greetings(
     }
 }
 
-/// Connects to a member at its advertised address, or where it was last seen (PROTOCOL M9). Both
-/// attempts run at once, because an outdated address may never answer. An error is that of the first.
+/// Connects to a member at its advertised address, or where it was last seen (PROTOCOL M9). Both attempts run
+/// at once, because an outdated address may never answer. On failure, returns the first one's error.
 async fn dial_member(
     ctx: &PeerContext,
     peer: &PeerAddress,

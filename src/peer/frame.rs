@@ -52,7 +52,7 @@ pub(super) enum FrameHeader {
 /// The bit of the length that marks an attachment.
 const ATTACHMENT: u32 = 1 << 31;
 
-/// Reads the next frame, of at most `limit` bytes. Each chunk of it must arrive within `read_timeout`.
+/// Reads the next frame, of at most `limit` bytes. Each chunk of it must arrive in time.
 pub(super) async fn read<R: AsyncRead + Unpin>(
     reader: &mut R,
     limit: usize,

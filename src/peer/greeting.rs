@@ -62,7 +62,7 @@ pub(super) struct Greeting {
 /// The purpose of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum ConnectionPurpose {
-    /// The prompt or the bulk connection of a link. Both have the same `link_id`, which the dialing
+    /// The urgent or the bulk connection of a link. Both have the same `link_id`, which the dialing
     /// member has chosen.
     Lane { lane: Lane, link_id: u64 },
     /// The transfer of one snapshot from the dialling member.

@@ -1,4 +1,4 @@
-//! The link to a member: a prompt connection and a bulk connection. If one of them is lost, the
+//! The link to a member: an urgent connection and a bulk connection. If one of them is lost, the
 //! link is closed.
 
 pub(super) mod idle;
@@ -45,7 +45,7 @@ const READ_BYTES: usize = 64 << 10;
 /// The stage of a link. It never goes back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum LinkStage {
-    /// The prompt connection is open.
+    /// The urgent connection is open.
     UrgentOpen,
     /// Both connections are open.
     BothOpen,
@@ -272,12 +272,12 @@ impl Links {
         self.lock().get(&peer).filter(|link| !link.is_closed()).cloned()
     }
 
-    /// Begins a link when its prompt connection is open. Returns `None` if another link is
+    /// Begins a link when its urgent connection is open. Returns `None` if another link is
     /// preferred.
     ///
-    /// If both members connect at the same time, both keep the link that the younger one has
-    /// opened. This link is only replaced if the other member has restarted, or if the younger one
-    /// connects again. In both cases, the old link is dead.
+    /// If both members connect at the same time, both keep the link of the younger one (the higher
+    /// incarnation). This link is only replaced if the other member has restarted, or if the
+    /// younger one connects again. In both cases, the old link is dead.
     pub(super) fn begin_link(
         self: &Arc<Self>,
         identity: LinkIdentity,
@@ -303,9 +303,9 @@ impl Links {
         Some(link)
     }
 
-    /// Returns whether another process is connected as this member, and still runs. Then one of the
-    /// two uses a clone of the other's disk. After a restart, this returns false, because the link
-    /// of the earlier process is closed or silent.
+    /// Returns whether another process is connected as this member, and still runs. If so, records
+    /// the new process as a suspected disk clone. After a restart, this returns false, because the
+    /// link of the earlier process is closed or silent.
     pub(super) async fn detect_clone(&self, identity: &LinkIdentity) -> bool {
         let is_other = |link: &Arc<Link>| {
             link.identity.boot != identity.boot && *link.stage.borrow() == LinkStage::Announced

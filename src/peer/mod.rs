@@ -1,6 +1,6 @@
-//! Connects the members of a cluster over mutual TLS. Between two members, there is a prompt
-//! connection for short urgent messages, and a bulk connection for long ones. Both together are a
-//! link. Each snapshot has a connection of its own.
+//! Connects the members of a cluster over mutual TLS. Between two members, there is an urgent
+//! connection for short messages, and a bulk connection for long ones. Both together are a link.
+//! Each snapshot has a connection of its own.
 //!
 //! Both members can open a link. The younger one, which has the higher incarnation, tries first,
 //! because it always knows the older one. Delivery is not guaranteed: a message that cannot be sent

@@ -1,7 +1,7 @@
 //! Lets a member that serves other models than its cluster learn of that, and get the texts (PROTOCOL K4).
 //!
-//! The member that accepts a connection refuses it with its models. If the other one must yield, it sends an empty
-//! frame, and gets the texts of the modules.
+//! The member that accepts a connection refuses it with its models. If the dialer must adopt them,
+//! it sends an empty frame, and gets the texts of the modules.
 
 use super::PeerEvent;
 use super::connect::{HANDSHAKE_TIMEOUT, write_opening};
@@ -40,7 +40,7 @@ pub(super) async fn refuse(
     Ok(frame::write(stream, &texts, TRANSFER_TIMEOUT).await?)
 }
 
-/// Passes the models of a member to the agent, with their texts, if this node must yield to them.
+/// Passes the models of a member to the agent, with their texts, if this node must adopt them.
 pub(super) async fn fetch_if_preferred(
     context: &PeerContext,
     stream: &mut TlsStream<TcpStream>,

@@ -343,7 +343,7 @@ impl PeerContext {
         self.local.greeting(to, purpose, self.roster.list())
     }
 
-    /// Begins a link to a member when its prompt connection is open.
+    /// Begins a link to a member when its urgent connection is open.
     ///
     /// # Errors
     /// If another link is preferred, if the member was removed since the check, or if another

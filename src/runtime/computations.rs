@@ -250,8 +250,8 @@ impl Computations {
         }
     }
 
-    /// Evaluates a filter of a user, with more steps and on slower queues until they suffice. Only a short
-    /// one begins on the thread of the session.
+    /// Evaluates a filter of a user, with more steps and on slower queues until they suffice. Only
+    /// a short filter begins on the thread of the session.
     ///
     /// # Errors
     /// If the filter takes too long, or if too many filters of this user are waiting.

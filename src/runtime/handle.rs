@@ -44,7 +44,7 @@ pub(crate) struct ReplySender {
 pub(crate) struct AgentHandle {
     requests: mpsc::Sender<AgentRequest>,
     views: watch::Receiver<Arc<View>>,
-    /// Each view with other data than the one before, after it was published.
+    /// Broadcasts each published view whose data differ from those of the previous view.
     changes: broadcast::Sender<Arc<View>>,
     session_ends: broadcast::Sender<SessionClose>,
     lease: Arc<ReadLease>,
@@ -359,7 +359,7 @@ impl ReadLease {
         self.has_sessionless_read.swap(false, Ordering::Relaxed)
     }
 
-    /// Waits until the entry at `index` is applied, or no receipt binds this member any more.
+    /// Waits until the entry at `index` is applied, or this member has no outstanding receipt.
     async fn wait_until_applied(&self, index: u64) {
         loop {
             let mut renewed = pin!(self.renewed.notified());

@@ -47,7 +47,7 @@ impl MemberClocks {
         offsets_of(&lock(&self.samples))
     }
 
-    /// Returns the time for a change. A time in the future would stay with all later events.
+    /// Returns the wall time, corrected by the majority. A future time would carry over to all later events.
     pub(crate) fn corrected_time(&self) -> WallTime {
         WallTime(clock::wall().0.saturating_add_signed(self.correction_ms.load(Ordering::Relaxed)))
     }

@@ -46,7 +46,7 @@ impl ThreadProgress {
     }
 
     /// Returns the processor time that the thread has used since `began` and its last counted step,
-    /// as far as `stalled_ms` has seen that.
+    /// as of the last call of `stalled_ms`.
     pub(crate) fn uncounted_ms(&self, began: Timestamp) -> u64 {
         let last = lock(&self.last);
         let ticks = last.processor_ticks.saturating_sub(last.stepped_ticks);

@@ -32,8 +32,8 @@ use quorate_model::yang::validate::Index;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// The time, the log, the data and the effects of this node. `Peers` and `PairController` borrow it for
-/// each of their steps.
+/// The time, the log, the data and the effects of this node. `Peers` and `PairController` borrow it
+/// for each of their steps.
 ///
 /// Invariant: `state` is the result of the applied entries, which are committed and durable.
 /// `head.state` also contains the entries that were proposed since. No answer is sent while it

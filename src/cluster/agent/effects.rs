@@ -118,7 +118,7 @@ pub struct Effects {
     pub(crate) early_sends: Vec<ToPeer>,
     /// Writes to the log. Only the last one can be long.
     pub persist: Vec<Persist>,
-    /// How the writes become durable that are not long. `None` if there is nothing new to wait for.
+    /// How to flush the writes, except a long one. `None` if there is nothing new to wait for.
     pub(crate) flush: Option<Flush>,
     /// The position of a committed and durable entry, to be written beside the log in the
     /// background.
@@ -143,7 +143,7 @@ pub struct Effects {
     pub(crate) snapshots: Vec<SendSnapshot>,
     /// True if a new snapshot must be taken, for example because a member needs a newer one.
     pub(crate) snapshot_wanted: bool,
-    /// True if a backup needs one.
+    /// True if a backup needs a new snapshot.
     pub(crate) backup_wanted: bool,
     /// The members with their addresses and keys, if they have changed.
     pub(crate) peers: Option<MemberList>,
@@ -180,7 +180,7 @@ pub struct Effects {
 /// The task of the next start of a node, before it serves anybody.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NextStart {
-    /// Go on alone, in a new lineage.
+    /// Take over as the only voter of a new lineage.
     TakeOver(Takeover),
     /// Refuse to start in this lineage, because the member `by` has ended it.
     Superseded { lineage: Lineage, by: String, address: String },
@@ -197,7 +197,7 @@ pub enum NextStart {
 pub struct RejoinRequest {
     pub lineage: Lineage,
     pub incarnation: Incarnation,
-    /// The address of a member of the other side.
+    /// The address of a member of the cluster to join.
     pub address: String,
     /// False for a quarantined member, which joins its own lineage again.
     pub leaves_lineage: bool,
@@ -207,7 +207,7 @@ pub struct RejoinRequest {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ModelSwitchRecord {
     pub models: ServedModels,
-    /// The latest term whose virtual addresses are gone for good.
+    /// The latest term whose leader has removed its virtual addresses for good.
     #[serde(rename = "vacated")]
     pub(crate) vacated_term: Option<Term>,
     /// True if this member has ordered the switch.

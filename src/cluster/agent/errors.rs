@@ -209,7 +209,7 @@ pub(super) fn member_unreachable(name: &str) -> RequestError {
     resource_denied("quorate:member-unreachable", message)
 }
 
-/// Returns the error for a removal after which the cluster could not decide anything any more.
+/// Returns the error for a removal that would leave the cluster without a quorum.
 pub(super) fn majority_needed(member: &str, missing: &str) -> RequestError {
     let message = format!(
         "without {member}, too few of the remaining voters could store changes, and the cluster \
@@ -414,7 +414,7 @@ pub(super) fn release_of_required(rpc: Option<NodeId>) -> RequestError {
     operation_denied(rpc, reason)
 }
 
-/// Returns whether an error says nothing about the change itself, so that it may succeed later.
+/// Returns whether an error is not caused by the change itself, so that a retry may succeed.
 pub(super) fn is_transient(error: &RequestError) -> bool {
     let is_without_verdict = |info: &ErrorInfo| {
         let ErrorInfo::Quorate { element, text } = info else { return false };

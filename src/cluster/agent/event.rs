@@ -134,7 +134,7 @@ pub enum Answer {
         /// The revision of running after it, if it is in the history.
         revision: Option<Revision>,
         confirms: bool,
-        /// The names of the validators that no member could ask, separated by spaces.
+        /// The names of the validators that gave no verdict, separated by spaces.
         unchecked_by: Option<String>,
     },
     /// The change is durable and in use on this member, but the cluster may still refuse it.

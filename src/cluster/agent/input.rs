@@ -48,7 +48,7 @@ pub struct AgentInit {
 }
 
 /// An input of the agent. Two more kinds of input contain large trees, so they are methods of the
-/// agent only: `evaluated` and `snapshot_arrived`.
+/// agent only: `on_evaluation_done` and `on_snapshot_received`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Input {
     Start,

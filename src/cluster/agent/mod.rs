@@ -1,5 +1,5 @@
-//! The agent makes all decisions. It handles events (`step`) and returns effects (`take_effects`).
-//! It uses no clock, random numbers, sockets or files.
+//! The agent makes all decisions. It handles events (`handle_input`) and returns effects
+//! (`take_effects`). It uses no clock, random numbers, sockets or files.
 //!
 //! Its roles `session`, `leader` and `member` own their state and their behaviour. For each step, a
 //! role borrows the `AgentContext`. Only `Agent` knows more than one role.
@@ -316,8 +316,8 @@ impl Agent {
         self.route_events();
     }
 
-    /// Does the housekeeping that nobody requests (PROTOCOL N2, L8). It is called after each event,
-    /// so it must be fast when there is nothing to do.
+    /// Runs the background tasks of the roles (PROTOCOL N2, L8). It is called after each event, so
+    /// it must be fast when there is nothing to do.
     fn run_housekeeping(&mut self) {
         if !self.ctx.is_operating() {
             return;

@@ -94,7 +94,7 @@ pub struct ModelParameters {
     pub unusable_models: Option<Digest>,
     /// True if only a command may begin a switch.
     pub is_manual: bool,
-    /// True if this node cannot convert the data as the switch has promised. As the first leader, it takes the switch back.
+    /// True if this node cannot convert the data as the switch has promised. If it leads first, it reverts.
     pub cannot_convert: bool,
     pub carried_over: KeptAcrossSwitch,
 }
@@ -108,19 +108,19 @@ pub struct KeptAcrossSwitch {
     pub(crate) arming: Option<KeptArming>,
 }
 
-/// The consequences of the setting `seeds`. The default is for a node without it.
+/// The values that follow from the setting `seeds`. The default is for a node without it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct SeedParameters {
     pub count: u64,
-    /// The silence after which a leader removes a learner.
+    /// The time without contact after which a leader removes a learner.
     pub learner_timeout_ms: Option<u64>,
     /// The cluster that this node founds, unless its log has one.
     pub cluster_to_found: Option<ClusterIdentity>,
-    /// Exists with the setting `pair`: the silence after which the active card runs the fence.
+    /// The time without contact after which the active card fences its partner. `None` without `pair`.
     pub fence_after_ms: Option<u64>,
     /// The time for which this card waits for its partner before it leads alone (PROTOCOL P10).
     pub partner_wait_ms: Option<u64>,
-    /// The partner without which it has taken over by itself, until the alarm about that ends.
+    /// The partner that was absent when this card took over by itself. Kept until the alarm about it ends.
     pub absent_partner: Option<SmolStr>,
 }
 
@@ -129,7 +129,7 @@ impl SeedParameters {
         self.fence_after_ms.is_some()
     }
 
-    /// Returns whether the founder is still the only voter, so that the loss of its disk would take an ok back (PROTOCOL G1).
+    /// Returns whether the founder is still the only voter, whose lost disk would lose commits (PROTOCOL G1).
     pub(super) fn awaits_other_seeds(&self, state: &State, conf: &ConfState) -> bool {
         let is_joining = conf.learners.iter().any(|learner| !state.role_of(*learner).stays_learner);
         self.count > 1

@@ -26,20 +26,20 @@ pub(super) enum RoleEvent {
     ProvisionalEditRequested(RequestSender, Box<Edit>),
     /// An operator wants this member to use an earlier revision without the log.
     FallBackRequested(RequestSender, Revision),
-    /// An operator wants to go on without the `lost` members. Without `operator`, it is a test.
+    /// An operator wants to go on without the `lost` members. Without `operator`, it is a dry run.
     TakeoverRequested {
         reply: ReplyTo,
         lost: Vec<String>,
         operator: Option<SmolStr>,
         random: [u8; 16],
     },
-    /// An operator gives up the data of this member.
+    /// An operator wants this member to discard its data and join again.
     RejoinRequested { reply: ReplyTo, is_test: bool },
     /// The request for the provisional change has its outcome.
     ProvisionalDecided(Result<(), Vec<RequestError>>),
-    /// An operator has released an application without a log entry.
+    /// An operator has released an application of a standalone node, without a log entry.
     ReleasedLocally,
-    /// A session has changed the data that a provisional change can have.
+    /// A session has changed node-local data, which a provisional change can also edit.
     LocalDataChanged,
 
     // From the leader.
@@ -70,6 +70,6 @@ pub(super) enum RoleEvent {
     /// This disk or that of another member is an older copy. This one may have changes that the others lack.
     LogConflict(String),
 
-    /// Too many evaluations wait, so this one does not run.
+    /// The evaluation queue is full, so this evaluation was rejected.
     EvaluationRefused(EvaluationPurpose),
 }

@@ -16,14 +16,14 @@ const VOTERS_MAX: usize = 3;
 /// The durable entries that a leader has announced, and the reads that wait for their commit.
 #[derive(Default)]
 pub(super) struct Announcements {
-    /// The last one that this node has sent or got. It counts only in its term.
+    /// The last announcement that this node has sent or received. It is valid only in its term.
     last: LogPosition,
     /// True if this node has sent it. It then proves no second disk, also after the node has stepped down.
     is_own: bool,
     /// The highest commit index that any leader has stated, this node included.
     leader_commit: u64,
-    /// The context of each request for a read index, with the last announcement before it. They are kept
-    /// until that is committed.
+    /// The context of each request for a read index, with the last announcement before it. A
+    /// request is held until the announced entry is committed.
     read_requests: Vec<(Vec<u8>, u64)>,
     local_read_states: Vec<ReadState>,
     read_responses: Vec<Message>,
@@ -110,8 +110,8 @@ impl RaftNode {
         }
     }
 
-    /// Keeps the answers to requests for a read index until they cover all that a follower can have shown.
-    /// Just a higher index would be wrong, because the receiver commits up to it.
+    /// Holds back read index responses until the leader has committed all that a follower may have
+    /// applied. Raising the index in a response would be wrong, because the receiver commits up to it.
     pub(super) fn hold_read_indexes(&mut self) {
         let committed = self.committed();
         if self.has_committed_as_leader(committed) {

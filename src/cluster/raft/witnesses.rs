@@ -31,7 +31,7 @@ impl RaftNode {
         }
     }
 
-    /// Returns whether the message is the pre-vote of a witness whose entries this node has, too.
+    /// Returns true for the pre-vote of a witness whose log is not ahead, and counts it as ignored.
     pub(super) fn drop_pre_vote(&mut self, message: &Message) -> bool {
         let log = &self.raw.raft.raft_log;
         let must_drop = message.get_msg_type() == MessageType::MsgRequestPreVote

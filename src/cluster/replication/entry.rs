@@ -163,7 +163,7 @@ pub enum Body {
         request: RequestHeader,
         change: WebLoginChange,
     },
-    /// A flip to this site is complete.
+    /// The votes have moved to this site (a site flip).
     Site {
         request: RequestHeader,
         site: SmolStr,
@@ -232,9 +232,9 @@ pub enum MemberChange {
     LeftJoint,
     /// A member was removed.
     Removed { incarnation: Incarnation },
-    /// A member became a learner for good, or may get a vote again.
+    /// A member became a permanent learner, or may be promoted again.
     Role { incarnation: Incarnation, stays_learner: bool },
-    /// A card of a pair gave up its vote (PROTOCOL P1).
+    /// A card of a pair became a learner at its own request (PROTOCOL P1).
     Yielded { incarnation: Incarnation },
     /// These boots of both cards are armed (P2). This alone changes nothing in Raft.
     Paired { boots: [(Incarnation, Boot); 2] },

@@ -1,4 +1,4 @@
-//! Decides whether a required application validates for its copy on a starting member (PROTOCOL M8).
+//! Checks that another member's copy of a required application validates for a starting member (PROTOCOL M8).
 
 use super::state::participants::ParticipantKind;
 use super::state::{Member, State};
@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The names of the applications of one member that a change concerns.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequiredValidators {
-    /// These have taken part in the validation.
+    /// The applications that have given a verdict.
     pub(crate) consulted: BTreeSet<String>,
-    /// These are required, and have not attached since the start of the member. Each needs a stand-in.
+    /// Required applications that have not attached since the member started. Each needs a substitute.
     pub(crate) starting: BTreeSet<String>,
 }
 

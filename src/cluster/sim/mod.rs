@@ -40,16 +40,16 @@ use scripted::scenarios::{SCENARIOS, Scenario};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use world::{MS, World, WorldEvent, WorldPhase};
 
-/// The time at which the faults begin.
+/// The duration of the start of a run, before the first fault.
 const WARM_UP_US: u64 = 1_500 * MS;
 /// The length of the fault phase if a node is unreachable until the others declare it lost.
 const OUTAGE_PHASE_US: u64 = 38_000 * MS;
-/// The time without faults in which clients continue, which is ten election timeouts. Afterwards,
+/// How long clients continue after the last fault, which is ten election timeouts. Afterwards,
 /// there must be a leader (V1).
 const RECOVERY_US: u64 = 5_000 * MS;
-/// The time without faults after which every request must have an outcome (V2, V7).
+/// How long open requests may take to get an outcome once there are no faults (V2, V7).
 const DRAIN_US: u64 = 20_000 * MS;
-/// The time after which a write and a read must have succeeded on a node (V4). It is longer than
+/// How long to wait for a write and a read to succeed on a node (V4). This is longer than
 /// `PREPARE_TIMEOUT_MS`, because a change can wait that long for a lost answer of a member.
 const PROBE_WAIT_US: u64 = 15_000 * MS;
 
@@ -58,7 +58,7 @@ const PROBE_WAIT_US: u64 = 15_000 * MS;
 pub struct Options {
     /// The number of nodes.
     pub nodes: usize,
-    /// True if a virtual address moves again and again, instead of clients that work.
+    /// True if the run has no clients, and moves a virtual IP address again and again.
     pub is_attended: bool,
     is_pair: bool,
     scenario: Option<Scenario>,
@@ -122,7 +122,7 @@ pub struct Report {
 
 /// Runs the simulation with this seed. A panic of a node is also a violation.
 pub fn simulate(seed: u64, options: Options, model: &Model, sink: Option<Sink>) -> Report {
-    // Such seeds begin with the newest feature level. A few runs keep the oldest one.
+    // Map the seed to one that begins with the newest feature level. A few runs keep the oldest.
     let needs_newest = options.scenario.is_some() || options.is_pair;
     let seed = if needs_newest || options.is_attended && seed % 50 != 49 {
         seed.wrapping_mul(17).wrapping_add(9)
@@ -212,7 +212,7 @@ impl World {
         self.run_final_phase()
     }
 
-    /// Runs the scenarios that the seed has chosen for a cluster that is whole again.
+    /// Runs the scripts that the seed has chosen, after the cluster has recovered.
     fn run_final_phase(&mut self) -> Result<(), Violation> {
         if self.has_seeds() {
             membership::founding::check(&mut self.rng, self.founders, self.rules)?;
@@ -322,7 +322,7 @@ impl World {
             let revision = self.oracle.acknowledged;
             let done =
                 |checks::oracle::Oracle { counts, acknowledged, .. }: &checks::oracle::Oracle| {
-                    // The edit, and closing the session.
+                    // Two requests get ok: the edit, and closing the session.
                     counts.acknowledged >= before.acknowledged + 2
                         && *acknowledged > revision
                         && counts.reads > before.reads

@@ -32,7 +32,7 @@ const TEXT: &str = r#"module m { namespace "urn:m"; prefix m; yang-version 1.1;
 const LEAFS: [&str; 4] = ["l0", "l1", "l2", "l3"];
 const ENTRIES: [&str; 4] = ["e0", "e1", "e2", "e3"];
 
-/// A place in the data that holds a value.
+/// A leaf or list entry that an edit writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum EditTarget {
     Leaf(usize),
@@ -41,14 +41,14 @@ pub(super) enum EditTarget {
     Stamp,
 }
 
-/// The number of places for values.
+/// The number of edit targets that clients use.
 pub(super) const TARGETS: usize = LEAFS.len() + ENTRIES.len();
 
 /// The compiled model.
 #[derive(Clone)]
 pub struct Model {
     pub(super) schema: Arc<Schema>,
-    /// The same with a description.
+    /// The model after an upgrade. It only adds a description.
     pub(super) next_schema: Arc<Schema>,
     top: NodeId,
     /// The container with node-local data.
@@ -94,7 +94,7 @@ impl Model {
         }
     }
 
-    /// Returns the place with this number.
+    /// Returns the edit target with this number.
     pub(super) fn target_at(&self, number: usize) -> EditTarget {
         match number.checked_sub(LEAFS.len()) {
             None => EditTarget::Leaf(number),
@@ -102,7 +102,7 @@ impl Model {
         }
     }
 
-    /// Returns the schema path of a place.
+    /// Returns the schema path of an edit target.
     pub(super) fn path(&self, target: EditTarget) -> Vec<NodeId> {
         let node = match target {
             EditTarget::Leaf(number) => self.leafs[number],

@@ -23,7 +23,7 @@ pub(super) struct RunProfile {
     pub(super) has_liars: bool,
     /// The factor by which clients are slower than usual.
     pub(super) slowdown: u64,
-    /// The number of places for values. With fewer places, more requests conflict.
+    /// The number of edit targets. With fewer targets, more requests conflict.
     pub(super) target_count: usize,
     /// The percentage of plans that are requests of an operator: changes of leader, policy and
     /// membership.
@@ -38,11 +38,11 @@ pub(super) struct RunProfile {
     pub(super) inline_steps_max: u64,
     /// True if several sessions send the same confirmation with a persist-id at the same time.
     pub(super) duplicates_confirms: bool,
-    /// True if clients name their edits, and repeat them later, whatever the outcome was.
+    /// True if edits have idempotency keys, and clients retry them later, whatever the outcome was.
     pub(super) retries: bool,
     /// True if the links between the nodes depend on their participants (see `checks/isolated_nodes.rs`).
     pub(super) has_managed_links: bool,
-    /// The newest feature level of the first programs.
+    /// The newest feature level that the founders support at their first start.
     pub(super) first_level: FeatureLevel,
     pub(super) app_mix: ApplicationMix,
     /// True if the applications also edit running (see `workload/own_edits.rs`).
@@ -101,13 +101,13 @@ pub(super) fn inline_steps_max(seed: u64) -> u64 {
     }
 }
 
-/// Returns the newest feature level of the first programs. Some clusters can be upgraded during the run.
+/// Returns the newest feature level that the founders support at first. Some are upgraded during the run.
 pub(super) fn first_level(seed: u64) -> FeatureLevel {
     let is_upgraded = seed % 5 == 2 && !has_views(seed) && !has_witness(seed);
     if is_upgraded { level::OLDEST } else { level::NEWEST }
 }
 
-/// Returns the feature level of the data at the beginning. One run in twenty has those of an old release.
+/// Returns the feature level of the data at the beginning. One run in twenty has old data.
 pub(super) fn stored_level(seed: u64) -> FeatureLevel {
     match (seed % 20, seed / 20 % 5) {
         (16, 0) => level::FIRST_STORED,

@@ -47,7 +47,7 @@ pub(super) enum WorldPhase {
     Probe,
 }
 
-/// A scheduled event.
+/// A scheduled event. `process` is the number of the node's process for which it is meant.
 pub(super) enum WorldEvent {
     /// The thread of a node processes its inputs, or does the work that is due.
     Wake {
@@ -146,7 +146,7 @@ pub(super) enum WorldEvent {
 pub(super) struct Sent {
     pub(super) client: usize,
     pub(super) target: EditTarget,
-    /// The value that it writes, which is also its name.
+    /// The value that it writes, which is also its idempotency key.
     pub(super) value: String,
     pub(super) at: u64,
 }
@@ -199,7 +199,7 @@ pub(super) struct World {
 
 fn draw_quality(seed: u64, rng: &mut SplitMix64, is_hostile: bool) -> NetworkQuality {
     let mut quality = NetworkQuality::draw(rng, is_hostile);
-    // This depends on the seed directly, as `joins_in_pairs` below. With this latency, members never
+    // This depends on the seed directly, like `joins_in_pairs`. With this latency, members never
     // get leases.
     if seed % 8 == 6 {
         quality.latency_us = (30 * MS, 50 * MS);
@@ -361,7 +361,7 @@ impl World {
         self.nodes[n].process.as_ref().is_some_and(|process| process.number == number)
     }
 
-    /// Returns the node and the process that must be running for an event.
+    /// Returns the node and the process that must be running, or else the event is dropped.
     fn process_of(event: &WorldEvent) -> Option<(usize, u64)> {
         match event {
             WorldEvent::Wake { node, process }

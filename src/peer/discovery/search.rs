@@ -270,7 +270,7 @@ impl ClusterSearch<'_> {
     }
 }
 
-/// Accepts only the seed protocol. A member gets no reply, which it would attribute to our predecessor.
+/// Accepts only the seed protocol. A member would take a reply for one of the node that was here before.
 async fn accept(
     stream: TcpStream,
     tls: Arc<ServerConfig>,

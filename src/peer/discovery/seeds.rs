@@ -40,7 +40,7 @@ const MEMBER_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy)]
 pub(crate) struct ClusterSecret(pub(crate) Digest);
 
-/// A request for a token. It has all that could fail the join, because granting it may remove a member.
+/// A request for a token. Granting it may remove a member, so it has the data for all checks of the join.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct TokenRequest {
     pub(crate) node: Invitee,

@@ -124,7 +124,7 @@ impl Links {
             || self.tally_for(peer, key).is_accepted(CONFIRMATION_TIMEOUT)
     }
 
-    /// Returns whether no connected member says that this one was removed.
+    /// Returns whether no connected member says that `peer` was removed.
     pub(in crate::peer) fn is_undisputed(&self, peer: Incarnation, key: Digest) -> bool {
         self.tally_for(peer, key).contradict == 0
     }

@@ -1,4 +1,4 @@
-//! Detects processes that run on a clone of a member's disk.
+//! Remembers and refuses processes that may run on a clone of a member's disk. `Links` detects them.
 
 use crate::limits::PEER_CLONE_REFUSED_MS;
 use quorate_model::base::ids::{Boot, Incarnation};
@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// For each member, the last process that ran on a clone of its disk.
+/// For each member, the last process that is suspected of running on a clone of its disk.
 #[derive(Debug, Default)]
 pub(in crate::peer) struct DiskClones(Mutex<BTreeMap<Incarnation, SuspectedClone>>);
 
@@ -15,7 +15,7 @@ pub(in crate::peer) struct DiskClones(Mutex<BTreeMap<Incarnation, SuspectedClone
 #[derive(Debug, Clone, Copy)]
 struct SuspectedClone {
     boot: Boot,
-    /// The first and the last time at which both were seen.
+    /// The first and the last time at which this process and the member were both running.
     first_seen: Instant,
     last_seen: Instant,
 }

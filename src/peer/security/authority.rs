@@ -58,7 +58,7 @@ pub(crate) struct Credentials {
 /// A new key, without a certificate yet.
 pub(crate) struct MemberKey(KeyPair);
 
-/// The means by which this node proves its identity.
+/// The key of this node, with its certificate if it has one already.
 pub(crate) enum KeyOrCertificate {
     Certified(Credentials),
     /// A key without a certificate. It is certified as soon as the cluster has an authority.

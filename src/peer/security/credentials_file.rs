@@ -50,7 +50,7 @@ pub(crate) fn write_credentials(
     Ok(replace_file(disk, FILE, credentials.to_pem().as_bytes())?)
 }
 
-/// Waits until this node has a certificate. Returns `None` if that fails.
+/// Returns the TLS settings, or `None` on failure. A bare key gets a certificate once there is an authority.
 pub(in crate::peer) async fn ensure_certificate(
     own_key: KeyOrCertificate,
     own_name: MemberName,

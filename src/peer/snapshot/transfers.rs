@@ -123,7 +123,7 @@ async fn try_send_snapshot(
     sent.map_err(|error| TransferFailure { why: error.to_string(), elapsed: began.elapsed() })
 }
 
-/// Answers the greeting of a member that sends a snapshot, and receives that.
+/// Answers the greeting of a member that sends a snapshot, and receives the snapshot.
 pub(in crate::peer) async fn receive_snapshot(
     ctx: &PeerContext,
     mut stream: TlsStream<TcpStream>,

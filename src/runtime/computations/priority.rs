@@ -1,8 +1,8 @@
 //! Decides which long computations run at normal priority.
 //!
 //! The kernel compares a low priority with all processes of the machine, so next to busy programs
-//! such a thread hardly runs. Therefore only the computations beyond one for each processor get it.
-//! They would otherwise take the time of the agent and its sessions.
+//! such a thread hardly runs. So one computation for each processor runs at normal priority.
+//! Further ones get the low priority, so that they do not slow down the agent and its sessions.
 
 use std::sync::LazyLock;
 use tokio::sync::{Semaphore, SemaphorePermit};

@@ -1,4 +1,4 @@
-//! Keeps a member from deciding about access with old users and rules.
+//! Keeps a member from authenticating and authorizing with outdated users and rules.
 //!
 //! Without a read lease, the cluster goes on without this member, for example while its disk hangs.
 //! Then clients wait until it has caught up, or are refused. A member that has no leader cannot catch

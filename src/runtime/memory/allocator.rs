@@ -1,4 +1,4 @@
-//! Makes the allocators frugal in a small memory budget, and takes unused memory back from them.
+//! The global allocator: mimalloc, or the C library ("frugal" mode) if the memory budget is small.
 //!
 //! Allocators keep freed memory for each thread. That is fast, but after large changes the process
 //! has more than twice the memory that it uses.
@@ -19,13 +19,13 @@ const FRUGAL: u8 = 2;
 /// Nothing has been allocated yet.
 const UNINITIALIZED: u8 = 3;
 
-/// Each block of this size has a mapping of its own. So it grows without a copy, and leaves the process as
-/// soon as it is freed. The C library would put it into a gap of its heap, where neither holds.
+/// Each block of at least this size has a mapping of its own. So it grows without a copy, and leaves the
+/// process as soon as it is freed. The C library would put it into a gap of its heap, where neither holds.
 const LARGE_BYTES: usize = 1 << 20;
 /// Every mapping has this alignment.
 const PAGE_BYTES_MIN: usize = 4 << 10;
 
-/// The mode of `Allocator`. Only that names mimalloc, so a program with another allocator does not link it.
+/// The mode of `Allocator`. Only `Allocator` calls mimalloc, so programs without it do not link mimalloc.
 static MODE: AtomicU8 = AtomicU8::new(UNINITIALIZED);
 
 /// The allocator of the program `quorate`.
@@ -79,7 +79,7 @@ pub(crate) fn on_temporary_thread<T: Send>(work: impl FnOnce() -> T + Send) -> s
     })
 }
 
-/// Returns whether new blocks come from the C library.
+/// Returns whether new blocks come from the C library. First initializes or collects, if the mode says so.
 #[inline]
 fn poll_frugal_mode() -> bool {
     #[cold]
@@ -165,7 +165,7 @@ fn has_usual_alignment(layout: Layout) -> bool {
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: The caller has the same duties.
+        // SAFETY: The caller upholds the contract of `GlobalAlloc`.
         unsafe {
             if is_mapped(layout) {
                 map(layout.size())
@@ -181,7 +181,7 @@ unsafe impl GlobalAlloc for Allocator {
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: The caller has the same duties.
+        // SAFETY: The caller upholds the contract of `GlobalAlloc`.
         unsafe {
             if is_mapped(layout) {
                 map(layout.size())
@@ -195,7 +195,7 @@ unsafe impl GlobalAlloc for Allocator {
 
     #[inline]
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        // SAFETY: The caller has the same duties.
+        // SAFETY: The caller upholds the contract of `GlobalAlloc`.
         unsafe {
             if is_mapped(layout) {
                 nix::libc::munmap(block.cast(), layout.size());
@@ -209,7 +209,7 @@ unsafe impl GlobalAlloc for Allocator {
 
     #[inline]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, bytes: usize) -> *mut u8 {
-        // SAFETY: The caller has the same duties, and guarantees that the new layout is valid.
+        // SAFETY: The caller upholds the contract of `GlobalAlloc`, so the new layout is valid.
         unsafe {
             let new = Layout::from_size_align_unchecked(bytes, layout.align());
             if is_mapped(layout) && is_mapped(new) {

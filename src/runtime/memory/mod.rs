@@ -37,7 +37,7 @@ thread_local! {
 
 struct ProcessBudget {
     bytes: u64,
-    /// The part of it for the program and its models.
+    /// The part of the budget that the program and its models take.
     fixed_bytes: u64,
     /// Memory is short beyond this size.
     short_threshold: AtomicU64,
@@ -326,7 +326,7 @@ pub(crate) async fn unless_stalled<T>(
     }
 }
 
-/// Returns whether memory would be short after this many further margins.
+/// Returns whether memory would be short after this many more margins. May release unused memory first.
 fn check_shortage(margins: u64) -> bool {
     let Some(budget) = BUDGET.get() else { return false };
     let size_max = budget.short_threshold().saturating_sub(margins * budget.margin);

@@ -2,7 +2,7 @@
 //! filters, and lists of changes.
 //!
 //! Most reads share their data with the datastore, and are not counted. The others have a share of
-//! the memory together. Beyond it, they wait for each other, but not for one that has paused.
+//! the memory together. Beyond it, they wait for each other, except for a paused client.
 
 use crate::limits::{
     FREE_GROWTH_BYTES, READ_COPY_EXCLUSIVE_MS, READ_COPY_FREE_BYTES, READ_COPY_WAIT_S,

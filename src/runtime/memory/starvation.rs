@@ -14,7 +14,7 @@ use std::time::Duration;
 
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Waits for the output of a child. A starving one ends with `SIGKILL`, as if the kernel had sent it.
+/// Waits for the output of a child. A child that thrashes gets `SIGKILL`, as if the kernel had sent it.
 pub(crate) fn wait_with_output(child: Child) -> io::Result<Output> {
     let pid = Pid::from_child(&child);
     let (is_running, ended) = mpsc::channel::<()>();
@@ -28,7 +28,7 @@ pub(crate) fn wait_with_output(child: Child) -> io::Result<Output> {
     };
 
     std::thread::scope(|scope| {
-        // Without the thread, the kernel still decides.
+        // If the thread cannot start, the OOM killer of the kernel still applies.
         drop(std::thread::Builder::new().name("starvation".to_owned()).spawn_scoped(scope, watch));
 
         let output = child.wait_with_output();

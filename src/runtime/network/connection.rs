@@ -131,7 +131,7 @@ pub(crate) trait Service: Clone + Send + Sync + 'static {
     }
 }
 
-/// Reserves an address. The socket accepts none until it listens. The machine need not have the address yet,
+/// Reserves an address. The socket does not listen yet. The machine need not have the address yet,
 /// because an application may have to set it from the configuration.
 ///
 /// # Errors

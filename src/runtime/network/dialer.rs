@@ -39,7 +39,7 @@ impl Dialer<'_> {
     }
 
     /// Connects to the first address on which `handshake` succeeds. The handshake must limit its
-    /// own time. Its error is returned rather than that of another address.
+    /// own time. A handshake error takes precedence over connection errors.
     pub(crate) async fn open<T, E, F>(
         self,
         name: &str,

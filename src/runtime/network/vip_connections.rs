@@ -18,7 +18,7 @@ pub(crate) struct VipConnections(Arc<watch::Sender<BTreeMap<IpAddr, AddressState
 #[derive(Default)]
 struct AddressState {
     connections: usize,
-    /// Rises each time that the address moves.
+    /// Rises each time that the address moves. Connections of an earlier generation must close.
     generation: u64,
 }
 
@@ -33,7 +33,7 @@ impl VipConnections {
     /// Records a connection to this address.
     pub(crate) fn register(&self, address: IpAddr) -> VipConnection {
         let (address, mut generation) = (address.to_canonical(), 0);
-        // Nobody waits for a new connection.
+        // Return false to skip the notification: watchers only wait for a move or for the last close.
         self.0.send_if_modified(|all| {
             let state = all.entry(address).or_default();
             (state.connections, generation) = (state.connections + 1, state.generation);
@@ -42,7 +42,7 @@ impl VipConnections {
         VipConnection { registry: self.clone(), address, generation }
     }
 
-    /// Gives the connections to these addresses a moment for their open requests, and then ends them.
+    /// Waits up to `DRAIN_TIMEOUT` for the connections to these addresses to end, and then closes the rest.
     pub(crate) async fn drain(&self, addresses: &[IpAddr]) {
         self.await_unused_or_timeout(addresses).await;
         self.close_now(addresses);

@@ -127,7 +127,7 @@ impl Agent {
         !self.ctx.peers.connected().is_empty() && self.member.is_deactivating()
     }
 
-    /// Returns whether this node gives up its vote before it ends (PROTOCOL P1).
+    /// Returns whether this node is a card of a pair, which becomes a learner before it stops (PROTOCOL P1).
     pub fn is_card_of_pair(&self) -> bool {
         self.ctx.pair.partner_in_pair(&self.ctx.core).is_some()
     }
@@ -145,7 +145,7 @@ impl AgentContext {
         }
     }
 
-    /// Stops deciding. Entries that were proposed may still be committed.
+    /// Discards the leader's speculative state. Entries that were proposed may still be committed.
     pub(in crate::agent) fn discard_head(&mut self) {
         self.head.end();
         self.indexes.others.clear();

@@ -38,8 +38,8 @@ impl Agent {
         self.request_node_up();
     }
 
-    /// Counts the time without a leader from the end of the replay, during which this member could
-    /// hear nobody (PROTOCOL U0).
+    /// Counts the time without a leader from the end of the replay, during which this member
+    /// received no messages (PROTOCOL U0).
     pub(in crate::agent) fn reset_leaderless_timer(&mut self) {
         if std::mem::take(&mut self.has_replayed)
             && !self.ctx.is_serving
@@ -106,8 +106,8 @@ impl Agent {
         }
     }
 
-    /// Requests a log entry with the validators of this node and the ends of their releases, unless the
-    /// log has them already or such a request is pending.
+    /// Requests a log entry with the validators of this node and those that are no longer released,
+    /// unless the log has them already or such a request is pending.
     pub(in crate::agent) fn register_validators(&mut self) {
         if !matches!(self.ctx.phase, Phase::Starting | Phase::Ready) {
             return;

@@ -235,7 +235,7 @@ impl Agent {
     pub(crate) fn on_peer_lost(&mut self, now: Now, peer: Incarnation) {
         self.ctx.now = now;
         // A new leader does not wait for its predecessor, because that would delay every failover.
-        // Nor does it wait for a card that has said that it leaves.
+        // Nor does it wait for a card that has asked to become a learner.
         let is_expected = self.ctx.node.leader() != Some(peer)
             && !self.ctx.pair.must_demote_partner(&self.ctx.core, &self.ctx.peers);
         if self.ctx.peers.connected().contains(&peer) && is_expected {

@@ -68,7 +68,7 @@ impl Agent {
         compact_log(&mut self.ctx, index);
     }
 
-    /// Returns the commit index if it is only in memory. A node that runs alone writes it, too: if the
+    /// Takes the commit index if it is only in memory. A standalone node writes it, too: if the
     /// newest part of its log is missing at the next start, the commit index shows this.
     pub fn take_unwritten_commit_index(&mut self) -> Option<LogPosition> {
         self.member.take_unwritten_commit_index(&self.ctx)

@@ -13,7 +13,7 @@ use quorate_model::yang::tree::DiffBase;
 use quorate_model::yang::validate::{Before, TreeBefore, check_whens};
 
 impl Evaluation {
-    /// Returns the candidate after the edit, if the rights in `nacm_rights` permit it.
+    /// Returns the candidate after the edit, if `nacm_rights` permit it. `None` means unlimited rights.
     pub(super) fn edit_candidate(
         &self,
         running: &DiffBase<'_>,
@@ -49,8 +49,8 @@ impl Evaluation {
             return Ok(Err(vec![errors::too_many_unconfirmed_edits(bytes_max)]));
         }
 
-        // A `when` can be false only because of a node that the commit will remove. So a candidate
-        // that is valid as a whole is never refused.
+        // A `when` may be false merely because of a node that the commit will remove. So the edit
+        // is refused only if the candidate as a whole is invalid, too.
         let false_whens = self.remove_false_whens(&earlier, request, &mut candidate, steps)?;
         if *must_validate || !false_whens.is_empty() {
             let explicit = || Ok(candidate.explicit().clone());
@@ -75,7 +75,7 @@ impl Evaluation {
     }
 
     /// Deletes the nodes of earlier edits whose `when` this edit has made false. Returns the errors
-    /// for its own nodes with a false `when` (RFC 7950, 8.3.2).
+    /// for the nodes of this edit with a false `when` (RFC 7950, 8.3.2).
     fn remove_false_whens(
         &self,
         earlier: &DiffBase<'_>,

@@ -1,4 +1,4 @@
-//! Says which evaluations a shortage of memory may end.
+//! Decides which evaluations may be aborted when memory is short.
 
 use super::{Evaluation, EvaluationKind, Outcome};
 use crate::agent::request::leader_request::RequestedChange;
@@ -13,7 +13,7 @@ use quorate_model::yang::schema::OrderedBy;
 const MEMORY_OF_ORDERED_ENTRY: usize = 400;
 
 impl Evaluation {
-    /// Returns whether it has an outcome even if its steps end early.
+    /// Returns whether the evaluation has an outcome even if it runs out of steps.
     pub fn has_outcome_if_stopped(&self) -> bool {
         matches!(self.kind, EvaluationKind::DecodeEntries(_))
     }
@@ -35,7 +35,7 @@ impl Evaluation {
         }
     }
 
-    /// Returns whether it brings an earlier revision back.
+    /// Returns whether the evaluated change restores an earlier revision.
     pub fn is_restore(&self) -> bool {
         let EvaluationKind::Change { change, .. } = &self.kind else { return false };
         matches!(**change, RequestedChange::Restore(_))

@@ -109,7 +109,7 @@ pub(super) struct CandidateEdit {
     pub(super) must_validate: bool,
     /// The memory that the changes in the candidate may take.
     pub(super) bytes_max: usize,
-    /// A lower limit, if the base of the candidate has a pending confirmed commit.
+    /// A stricter limit while a confirmed commit is pending, whose rollback must replay these changes.
     pub(super) rollback_bytes_max: Option<usize>,
 }
 
@@ -121,7 +121,7 @@ pub enum Outcome {
     Candidate(Box<Candidate>, Option<Arc<Rights>>),
     /// A request, converted to a message for the leader.
     WireRequest(WireRequest),
-    /// The content of a request of another member (`asked::decode_body`).
+    /// The content of a request of another member (`wire::decode_body`).
     DecodedRequest(Result<Option<RequestContent>, String>),
     /// The last of the entries that have arrived, or the reason why one of them cannot be read.
     DecodedEntry(Result<Box<DecodedEntry>, String>),
@@ -226,7 +226,7 @@ impl Evaluation {
         let Self { schema, views, indexes, .. } = self;
         let diff = before.diff_to(&after, steps)?;
         let bytes = encode_diff_within(&diff, &**schema, steps)?;
-        // A request that replaces data builds them anew, even those that stay the same.
+        // A replace copies even unchanged data. Applying the diff shares them with `before` again.
         let unshared_max = UNSHARED_BYTES_MIN + UNSHARED_BYTES_PER_CHANGED * bytes.len();
         if violations.is_empty()
             && !self.is_short_edit()
@@ -262,7 +262,7 @@ impl Evaluation {
         })))
     }
 
-    /// Returns whether the change is an edit that is too short to build much anew.
+    /// Returns whether the change is an edit that is too short to duplicate much of the tree.
     fn is_short_edit(&self) -> bool {
         let EvaluationKind::Change { change, .. } = &self.kind else { return false };
         matches!(&**change, RequestedChange::Edit(edit) if edit.charge_steps(&Steps::only(SHORT_EDIT_STEPS)).is_ok())
@@ -291,8 +291,8 @@ impl Evaluation {
             || rights.check_change(before, after, None, steps)?.is_err())
     }
 
-    /// Returns the requested content of running, if the rights in `limits` permit the change. Nodes
-    /// that a `when` removes later need no right (RFC 8341, 3.2.5).
+    /// Returns the requested content of running, if `nacm_rights` permit the change. Nodes that a
+    /// `when` removes later need no right (RFC 8341, 3.2.5).
     fn authorize(
         &self,
         before: &DiffBase<'_>,
@@ -427,8 +427,8 @@ impl Evaluation {
         )
     }
 
-    /// Makes `after` valid, or returns its errors. Calls `stated` only if the change makes a `when`
-    /// false.
+    /// Removes the nodes of `after` whose `when` has become false, and validates the rest. `explicit`
+    /// returns the nodes that the request itself sets: a false `when` on these is an error.
     fn prune_and_validate(
         &self,
         before: &DiffBase<'_>,

@@ -95,13 +95,13 @@ pub(in crate::agent) struct Attempt {
     pub(in crate::agent) background_runs: u32,
     /// The result of the last attempt.
     pub(in crate::agent) earlier: Option<Arc<EvaluatedChange>>,
-    /// The number of its validations that other changes have made void.
+    /// The number of its validations that were restarted because other changes committed first.
     pub(in crate::agent) times_overtaken: u32,
     /// False if it must not be evaluated on the result of an open validation.
     pub(in crate::agent) may_stack: bool,
     /// True if it has waited for its validators, so that it comes before the requests that wait now.
     pub(in crate::agent) has_waited: bool,
-    /// Set when it first misses a validator: the end of its whole wait for validators.
+    /// The end of its total wait for absent validators. Set when the first one is found absent.
     pub(in crate::agent) validator_deadline: Option<Timestamp>,
 }
 
@@ -118,7 +118,7 @@ impl Attempt {
         }
     }
 
-    /// Returns whether the change needed a thread of its own.
+    /// Returns whether the change was too long to evaluate on the agent's thread.
     pub(in crate::agent) fn ran_in_background(&self) -> bool {
         self.background_runs > 0
     }

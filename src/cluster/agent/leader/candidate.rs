@@ -103,12 +103,12 @@ pub(super) fn check_candidate_access(
     foreign.map_or(Ok(()), |lock| Err(errors::locked_by("candidate", &lock_holder(head, lock))))
 }
 
-/// Returns whether the request is for a logged candidate that has gone out of use since it was sent.
+/// Returns whether clients no longer use the logged candidate, so that a request for it is obsolete.
 pub(super) fn is_candidate_obsolete(head: &State) -> bool {
     head.level >= ONE_CANDIDATE && head.cluster_identity.is_none()
 }
 
-/// Decides on the logged candidate, for the entry that raises the feature level to `level` (Q8).
+/// Returns what happens to the logged candidate when the feature level rises to `level` (Q8).
 pub(super) fn candidate_at_level_raise(
     ctx: &AgentContext,
     level: FeatureLevel,
@@ -147,7 +147,7 @@ fn propose_update(ctx: &mut AgentContext, update: CandidateUpdate) -> Result<(),
     propose(ctx, Body::CandidateUpdate { request, update }).map(drop)
 }
 
-/// Lets the next edit begin a new change, because a client is about to learn of the loss (Q6).
+/// Records that a client is told of the discarded edits, so that the next edit starts afresh (Q6).
 fn report_loss(ctx: &mut AgentContext) {
     ctx.candidate_losses.logged_edits.mark_noticed();
 
@@ -253,7 +253,7 @@ impl LeaderRole {
         self.start_or_enqueue(ctx, request);
     }
 
-    /// Proposes the end of the changes, if there are any.
+    /// Proposes to discard the changes in the candidate, if there are any.
     pub(super) fn propose_discard(&mut self, ctx: &mut AgentContext, request: &LeaderRequest) {
         let is_empty = |head: &State| {
             head.candidate.is_none() && ctx.candidate_losses.logged_losses(head) == LostEdits::None

@@ -44,7 +44,7 @@ pub(super) struct EditStart {
 }
 
 impl EditStart {
-    /// Returns whether the result of the edit would bring back what the head no longer has.
+    /// Returns whether the result of the edit is stale, because the head has changed meanwhile.
     fn is_outdated(&self, head: &State) -> bool {
         let pending = head.confirmed.as_ref().map(|pending| pending.base_revision);
         self.pending_commit.is_some_and(|commit| Some(commit.base_revision) != pending)
@@ -79,7 +79,7 @@ fn candidate_to_edit(
     }
 }
 
-/// Returns the candidate from which the log can state `edited` as one step, if there is one.
+/// Returns the candidate against which `edited` can be logged as one step, if there is one.
 fn earlier_candidate(
     head: &State,
     request: &LeaderRequest,

@@ -426,8 +426,8 @@ fn check_init(ctx: &AgentContext, name: &str, address: &str) -> Result<(), Reque
 }
 
 /// Returns the newest feature level that all members support, or `None` if no member supports a
-/// newer one than the cluster uses. A member that is away counts too: it must find formats that
-/// it can read.
+/// newer one than the cluster uses. A disconnected member counts too: it must find formats that it
+/// can read.
 fn next_level(ctx: &AgentContext) -> Result<Option<FeatureLevel>, RequestError> {
     let Some(head) = ctx.head.state() else { return Err(errors::no_leader()) };
     let next = head.level.next();
@@ -470,7 +470,7 @@ fn quorum_loss_error(ctx: &AgentContext, member: Incarnation) -> Option<RequestE
 }
 
 impl Head {
-    /// Returns whether the request would change the value of the switch.
+    /// Returns whether the request would change the value of the toggle.
     fn would_toggle(&self, txid: TxId, toggle: Toggle) -> Result<bool, RequestError> {
         let head = self.state().ok_or_else(errors::no_leader)?;
         match (toggle, pending_commit(head)) {

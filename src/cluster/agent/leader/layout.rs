@@ -115,7 +115,7 @@ fn changed_layout(
             return Err(errors::in_use(shared.editors.changes_at(ctx.now.wall).lock_refusal()));
         }
     }
-    // A member that is away may be using provisional data.
+    // A disconnected member may be using provisional data.
     if let Some(member) = absent_member(ctx, head) {
         let why = if ctx.peers.has_diverged(member.incarnation) {
             "has other data than the leader"

@@ -43,7 +43,7 @@ pub(in crate::agent) fn raise_stored_level(ctx: &mut AgentContext) {
 }
 
 /// Returns whether an entry may be written before the raise. A snapshot of the stored level could
-/// lack the effect of any other one.
+/// lack the effect of any other entry.
 pub(super) fn may_precede_raise(body: &Body) -> bool {
     if let Body::Decision(decision) = body {
         return matches!(decision.confirmed, Some(ConfirmedStep::Rollback { .. }));

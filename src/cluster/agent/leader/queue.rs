@@ -173,7 +173,7 @@ impl LeaderRole {
         }
     }
 
-    /// Drops the undecided changes of a session that has ended.
+    /// Aborts the undecided changes of a session that has ended.
     pub(in crate::agent) fn abort_session_requests(
         &mut self,
         ctx: &mut AgentContext,

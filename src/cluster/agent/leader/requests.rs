@@ -59,8 +59,8 @@ pub(super) struct TermState {
     /// Requests of other members that arrived before this leader could decide anything.
     early_requests: Vec<(Incarnation, TxRequest, Option<SmolStr>)>,
     requests: BTreeMap<TxId, RequestState>,
-    /// For each origin and boot: the highest `lowest_open` that it has sent, which is the number of its
-    /// lowest open request.
+    /// For each origin and boot: the highest `lowest_open` that it has sent, which is the number of
+    /// its lowest open request.
     lowest_open: BTreeMap<(Incarnation, u64), u64>,
     held_conclusions: ReadIndex<HeldConclusion>,
     /// The test-only requests that participants are validating, each with its read index query.
@@ -424,7 +424,7 @@ impl LeaderRole {
         self.validations.end_term();
     }
 
-    /// Returns whether every other request that this leader has taken has its outcome.
+    /// Returns whether every other request that this leader has accepted is finished.
     pub(in crate::agent) fn is_idle_except(&self, open: Option<TxId>) -> bool {
         self.term_state
             .requests

@@ -8,7 +8,7 @@
 //! transfers leadership first. If there is no such majority, the diverged members wait for the
 //! voters that have not reported.
 //!
-//! A member that was away while the others used other YANG modules cannot read the entries from that
+//! A member that was offline while the others used other YANG modules cannot read the entries from that
 //! time. It behaves like a diverged member, but reports nothing. When an entry says that its own
 //! modules are in force again, it requests a snapshot. It must not do so before: a member that has
 //! requested a snapshot acknowledges nothing until it comes, and the others may need this member to

@@ -93,7 +93,7 @@ impl MemberRole {
 
     /// Returns the effects so far. If this member has learned of a new term during a long write, it
     /// holds its messages back, because they must not show a term that it could forget. It drops
-    /// those that it resends anyway, so that they do not pile up.
+    /// the messages that it resends anyway, so that they do not pile up.
     pub(in crate::agent) fn take_finished_effects(&mut self, ctx: &mut AgentContext) -> Effects {
         let mut effects = std::mem::take(&mut ctx.effects);
         effects.flush = self.writes.flush_for(ctx, &effects);

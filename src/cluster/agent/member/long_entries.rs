@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, VecDeque};
 /// The long entries that have arrived and are not applied yet.
 #[derive(Debug, Default)]
 pub(super) struct LongEntries {
-    /// The waiting frames of each member. The long entries of the first one are being decoded.
+    /// The waiting frames of each member. The long entries of its first frame are being decoded.
     queued_frames: BTreeMap<Incarnation, VecDeque<RaftFrame>>,
     /// The most recently decoded entries, oldest first.
     ///

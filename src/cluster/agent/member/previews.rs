@@ -1,4 +1,4 @@
-//! Applies entries before they are committed, for a receipt (PROTOCOL ACK).
+//! Applies uncommitted entries to a copy of the state, so that this member can give a receipt (PROTOCOL ACK).
 //!
 //! A receipt lets the leader answer ok. So it must prove as much as `Applied`: that the entry leads to
 //! the digest that it contains. Otherwise a leader with damaged memory could answer ok for a change that
@@ -126,7 +126,7 @@ fn may_apply_late(body: &Body) -> bool {
         | Body::Site { .. }
         | Body::Membership { .. } => true,
 
-        // These decide on logins and provisional changes, which need no leader.
+        // These affect logins and provisional changes, which work without a leader.
         Body::Logins { .. }
         | Body::Validators { .. }
         | Body::HostKeys { .. }

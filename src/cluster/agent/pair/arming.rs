@@ -66,7 +66,7 @@ impl PairController {
         self.arming == Arming::Armed && self.may_become_only_voter(core)
     }
 
-    /// Returns whether this card may continue alone after a fence (P2).
+    /// Returns whether this card may make itself the only voter after a fence (P2).
     pub(super) fn may_become_only_voter(&self, core: &Core) -> bool {
         let Some(partner) = self.partner_in_pair(core) else { return false };
         let is_disarmed = self.arming == Arming::Disarmed;

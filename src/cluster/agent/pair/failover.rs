@@ -28,7 +28,7 @@ pub(super) struct Failover {
     /// The failures of the fence since the last message of the partner.
     failure_count: u32,
     retry_at: Timestamp,
-    /// The boot of the partner that has ended, until the log gets its `NodeDown`.
+    /// The partner's process (boot) that has stopped or was fenced, until the log gets its `NodeDown`.
     pub(super) ended_boot: Option<(Incarnation, u64)>,
 }
 
@@ -110,7 +110,7 @@ impl PairController {
         self.failover.reset_silence(now);
     }
 
-    /// Returns the boot of the partner that was fenced or has stopped, once.
+    /// Takes the partner's process (boot) that was fenced or has stopped.
     pub(in crate::agent) fn take_ended_boot(&mut self) -> Option<(Incarnation, u64)> {
         self.failover.ended_boot.take()
     }

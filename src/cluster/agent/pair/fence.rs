@@ -90,7 +90,7 @@ impl Fence {
         self.run = None;
     }
 
-    /// Reads the result from a report. Returns the order, if it has no result yet.
+    /// Reads the result from a report. Returns the command, if it has no result yet.
     pub(super) fn on_report(&mut self, report: Option<&FenceReport>) -> Option<FenceCommand> {
         self.timeout_ms = report.map(|report| report.timeout_ms);
         let run = self.run.as_mut().filter(|run| run.outcome.is_none())?;
@@ -110,7 +110,7 @@ impl Fence {
 }
 
 impl PairController {
-    /// Handles the part of a report of `quorate attend` about the fence, and returns its order.
+    /// Handles the part of a report of `quorate attend` about the fence, and returns the command to run.
     pub(in crate::agent) fn on_fence_report(
         &mut self,
         report: Option<&HelperReport>,

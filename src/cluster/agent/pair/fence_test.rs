@@ -1,6 +1,6 @@
 //! The operation `test-fence` (PROTOCOL P9).
 //!
-//! The partner gives up its vote before the fence runs. So writes continue, and a fence that
+//! The partner becomes a learner before the fence runs. So writes continue, and a fence that
 //! falsely reports success does no harm.
 
 use crate::agent::core::Core;
@@ -22,7 +22,7 @@ pub(super) struct FenceTest {
 
 #[derive(Debug, Clone, Copy)]
 enum FenceTestStage {
-    /// The partner has until this time to give up its vote.
+    /// The partner has until this time to become a learner.
     AwaitingDemotion(Timestamp),
     /// The fence runs, and must end this boot of the partner.
     Running {

@@ -27,7 +27,7 @@ pub(super) struct LoneStart {
 }
 
 impl LoneStart {
-    /// Reads the result from a report. Returns the order, if it has no result yet.
+    /// Reads the result from a report. Returns the command, if it has no result yet.
     pub(super) fn on_report(&mut self, report: Option<&AbsenceReport>) -> Option<FenceCommand> {
         self.wait_ms = report.map(|report| report.wait_ms);
         self.absence_check.on_report(report.map(|report| &report.check))

@@ -38,11 +38,11 @@ use quorate_model::state::cluster::pair::PairState;
 /// partner is not the only voter in its own log.
 #[derive(Debug, Default)]
 pub(super) struct PairController {
-    /// The other one of two members. A member without the setting `pair` knows it too, and lets it
-    /// give up its vote.
+    /// The other member, if there are exactly two. It is set without the setting `pair` too, so
+    /// that the partner can still become a learner.
     partner: Option<Incarnation>,
     arming: Arming,
-    /// True if a required application of this card is away.
+    /// True if a required application of this card is absent.
     is_application_missing: bool,
     /// True if the process is shutting down.
     is_stopping: bool,

@@ -25,11 +25,11 @@ pub(super) struct PairReports {
     /// True if it has sent a report since then.
     pub(super) has_reported: bool,
     pub(super) last_received: Option<PairReport>,
-    /// The first report since which this card has led alone.
+    /// The first report that this card sent as the leader and only voter.
     only_voter_since: Option<Serial>,
-    /// True if the partner has led alone at the same time as this card.
+    /// True if both cards have led as the only voter at the same time (split brain).
     pub(super) is_split: bool,
-    /// The boot of the partner that the fence of this card has last reported as ended.
+    /// The partner's process (boot) that this card's fence last claimed to have killed.
     pub(super) fenced_boot: Option<u64>,
     pub(super) has_survived_fence: bool,
 }
@@ -142,7 +142,7 @@ impl PairController {
             self.back_off.record_slow_partner();
         }
 
-        // A report from before this card was alone proves nothing.
+        // A report from before this card became the only voter proves nothing.
         let is_alone = Self::leads_as_only_voter(core);
         let reports = &mut self.reports;
         let is_later =

@@ -1,4 +1,4 @@
-//! Decides whether the disk of a card is too slow for a vote (PROTOCOL P1). A card is silent while it
+//! Decides whether the disk of a card is too slow for a voter (PROTOCOL P1). A card is silent while it
 //! waits for a slow flush, so its partner would reset it again and again.
 
 use crate::limits::{FLUSH_PROBE_MS, SLOW_FLUSH_PERCENT, SLOW_FLUSH_TTL_MS};
@@ -14,7 +14,7 @@ pub(in crate::agent) struct DiskSpeed {
 }
 
 impl DiskSpeed {
-    /// Records the duration of a flush. A single slow one has no effect, unless it is the first of this boot.
+    /// Records the duration of a flush. A single slow flush is ignored, unless it is this boot's first.
     pub(in crate::agent) fn record_flush(
         &mut self,
         now: Timestamp,

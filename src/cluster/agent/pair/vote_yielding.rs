@@ -1,4 +1,4 @@
-//! Decides which card gives up its vote (PROTOCOL P1).
+//! Decides which card is demoted from voter to learner (PROTOCOL P1).
 
 use crate::agent::core::Core;
 use crate::agent::pair::PairController;
@@ -8,7 +8,7 @@ use crate::replication::message::pair::DemotionReason;
 use quorate_model::base::ids::Incarnation;
 
 impl PairController {
-    /// Returns why this card wants to give up its vote.
+    /// Returns why this card wants to become a learner.
     pub(in crate::agent) fn demotion_reason(
         &self,
         core: &Core,
@@ -28,7 +28,7 @@ impl PairController {
         }
     }
 
-    /// Returns whether the partner of this leader should have no vote.
+    /// Returns whether this leader must demote its partner to a learner, or keep it one.
     pub(in crate::agent) fn must_demote_partner(&self, core: &Core, peers: &Peers) -> bool {
         let reason = self.partner_state(core, peers).and_then(|card| card.demotion_reason);
 
@@ -36,12 +36,12 @@ impl PairController {
         reason == Some(DemotionReason::Stop) || reason > self.demotion_reason(core, peers)
     }
 
-    /// Returns whether a learner must wait for its vote, although it has caught up.
+    /// Returns whether the promotion of a learner must wait, although it has caught up.
     pub(in crate::agent) fn must_delay_promotion(&self, core: &Core, peers: &Peers) -> bool {
         // Before its first flush, a card does not know whether its disk is slow.
         let is_unproven = self.partner_state(core, peers).is_some_and(|card| !card.is_healthy);
 
-        // A card that must give up its own vote has no better successor.
+        // A card that must become a learner itself has no better successor.
         let backs_off = self.back_off.is_active(core.now.monotonic)
             && self.demotion_reason(core, peers).is_none();
         is_unproven
@@ -50,7 +50,7 @@ impl PairController {
             || self.fence_test.is_some()
     }
 
-    /// Returns the partner, if this leader must hand over to it in order to give up its vote. That
+    /// Returns the partner, if this leader must hand over to it in order to become a learner. This
     /// holds even for a partner that is slow, or whose health check fails.
     pub(in crate::agent) fn successor(&self, core: &Core, peers: &Peers) -> Option<Incarnation> {
         let partner = self.partner_in_pair(core).filter(|partner| peers.reaches(core, *partner))?;

@@ -29,7 +29,7 @@ impl Peers {
     }
 
     /// Returns whether this node, which leads, and a majority of the voters have enough space on
-    /// their disks. A member that is away does not make up for a full disk.
+    /// their disks. A disconnected member does not make up for a full disk.
     pub(in crate::agent) fn has_quorum_space(
         &self,
         core: &Core,

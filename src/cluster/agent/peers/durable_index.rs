@@ -10,7 +10,7 @@ use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::{Incarnation, LogIndex};
 
 impl Peers {
-    /// Tracks whether a member gives receipts. One that does needs no `Stored`, which would only wake it.
+    /// Tracks whether a member gives receipts. If so, it needs no `Stored`, which would only wake it.
     pub(in crate::agent) fn track_receipt_use(&mut self, from: Incarnation, message: &PeerMessage) {
         let Some(follower) = self.followers.get_mut(&from) else { return };
         follower.gives_receipts = match message {

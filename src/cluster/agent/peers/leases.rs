@@ -107,7 +107,7 @@ impl Peers {
         true
     }
 
-    /// Gives a member a read lease. One that is behind gets none, so that commits need not wait for it.
+    /// Gives a member a read lease. A lagging member gets none, so that commits need not wait for it.
     pub(in crate::agent) fn answer_keepalive(
         &mut self,
         core: &mut Core,
@@ -119,7 +119,7 @@ impl Peers {
         let gets_lease = !keepalive.free_space.is_lagging && !is_behind;
         let Some(follower) = self.followers.get_mut(&from) else { return };
 
-        // Even after an immediate answer, the next heartbeat has one: its time proves the next lease.
+        // Answer with the next heartbeat too, even after an immediate answer: its time proves the next lease.
         let joins_heartbeat = self.is_idle && gets_lease && keepalive.applied >= core.applied;
         follower.deferred_keepalive = joins_heartbeat.then_some((keepalive.sent, now));
         if !joins_heartbeat || follower.lease_end.ms_since(now) < LEASE_BEYOND_HEARTBEAT_MS {
@@ -193,7 +193,7 @@ impl Peers {
 
         if ok.valid_for_ms == 0 {
             // The leader may not have answers from a majority yet. The next keepalive of a voter
-            // helps, so send it early. Those of learners would only burden a leader that is late.
+            // helps, so send it early. Early keepalives of learners would only burden a leader that is late.
             if !core.state.role_of(core.parameters.incarnation).stays_learner {
                 self.next_keepalive_at =
                     self.next_keepalive_at.min(core.now.monotonic.plus_ms(TICK_MS));
@@ -214,8 +214,8 @@ impl Peers {
         self.lease_end = self.lease_end.max(end);
     }
 
-    /// Returns Q, the latest time for which it is certain that no other leader was elected before
-    /// it. Returns `None` until a majority has answered in this term.
+    /// Returns the latest time before which no other leader can have been elected (Q in the
+    /// module's comment). Returns `None` until a majority has answered in this term.
     pub(super) fn leadership_proven_at(&self, core: &Core) -> Option<Timestamp> {
         let conf = core.node.conf_state();
         let own = core.parameters.incarnation;

@@ -36,7 +36,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of the other members, as far as this node knows it.
 pub(in crate::agent) struct Peers {
-    /// True if there is no other member. Then nothing is sent, and Raft gets no ticks.
+    /// True if the membership has no other member (not a partition). Nothing is sent, and Raft gets no ticks.
     pub(in crate::agent) is_standalone: bool,
     ticked_at: Timestamp,
     /// True if this member may sleep until the next heartbeat.
@@ -106,7 +106,7 @@ pub(super) struct MemberCondition {
     /// True if its disk or its thread is too slow.
     pub(super) is_slow: bool,
     pub(super) may_answer_reads: bool,
-    /// True if a required application is away.
+    /// True if a required application is absent.
     pub(super) is_application_missing: bool,
 }
 
@@ -138,7 +138,7 @@ struct FollowerState {
 }
 
 impl Peers {
-    /// Returns the state before the log is read. The virtual addresses up to term `vacated_term` are released.
+    /// Returns the state before the log is read. The virtual addresses up to `vacated_term` are released.
     pub(in crate::agent) fn new(vacated_term: Option<Term>) -> Self {
         Self {
             is_standalone: true,
@@ -210,7 +210,7 @@ impl Peers {
     }
 
     /// Returns whether only unknown members try to connect to this node. Then the other members
-    /// were replaced while this node was away.
+    /// were replaced while this node was offline.
     pub(in crate::agent) fn sees_only_unknown_members(&self) -> bool {
         self.has_seen_unknown_member && self.connected.is_empty()
     }

@@ -17,11 +17,11 @@ pub(in crate::agent) struct RemoteHooks {
     own_report: ActivityReport,
     sent_to: BTreeSet<Incarnation>,
     sent_at: Timestamp,
-    /// The reports are kept while a member is away, because its applications can outlive its agent.
+    /// The reports are kept while a member is disconnected, because its applications can outlive its agent.
     peer_reports: BTreeMap<Incarnation, ReceivedReport>,
     /// The applications whose hooks have ended on another member since the last `take_ended_hooks`.
     ended_hooks: BTreeSet<String>,
-    /// The boot of the partner that the fence has ended. Its connection may still look open.
+    /// The partner's process (boot) that the fence has killed. Its connection may still look open.
     fenced_boot: Option<(Incarnation, u64)>,
 }
 
@@ -39,7 +39,7 @@ impl RemoteHooks {
         self.peer_reports.is_empty()
     }
 
-    /// Returns whether an application with this name is active only on another member.
+    /// Returns whether an application with this name is registered as active-only on another member.
     pub(in crate::agent) fn is_active_only(&self, name: &str) -> bool {
         self.peer_reports.values().any(|it| it.report.hooks.contains_key(name))
     }

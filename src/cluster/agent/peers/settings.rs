@@ -31,9 +31,9 @@ pub(in crate::agent) struct SettingsExchange {
     last_resent: Option<Incarnation>,
     peer_settings: BTreeMap<Incarnation, CommonSettings>,
     differences: Arc<BTreeMap<Incarnation, SettingDifferences>>,
-    /// The info of all members, including this one. It is kept while a member is away.
+    /// The info of all members, including this one. It is kept while a member is disconnected.
     member_info: Arc<BTreeMap<Incarnation, MemberInfo>>,
-    /// The memory for running. It is kept while a member is away, because running must fit when it returns.
+    /// The memory for running. It is kept for a disconnected member, because running must fit on its return.
     capacities: BTreeMap<Incarnation, usize>,
     state_capacities: BTreeMap<Incarnation, usize>,
 }
@@ -46,7 +46,7 @@ pub(in crate::agent) struct SettingDifferences {
 }
 
 impl SettingsExchange {
-    /// Records the member info in the settings of a member, and forgets that of removed members.
+    /// Records the member info in the settings of a member, and forgets the info of removed members.
     pub(in crate::agent) fn record_member_info(
         &mut self,
         core: &mut Core,
@@ -111,7 +111,7 @@ impl SettingsExchange {
         self.peer_settings.insert(from, settings);
     }
 
-    /// Returns the value for `ABSENT_CAPACITY`, if it is known of one of these members.
+    /// Returns the value for `ABSENT_CAPACITY`, if the capacity of one of these members is known.
     pub(super) fn least_capacity(
         &self,
         absent: impl Iterator<Item = Incarnation>,

@@ -10,7 +10,7 @@ use quorate_model::state::cluster::successor::{
 };
 
 impl Peers {
-    /// Returns the best other voter among those that `may_lead`. Only a leader has one.
+    /// Returns the best other voter among those that `may_lead`. Returns `None` on a follower.
     pub(in crate::agent) fn best_voter(
         &self,
         core: &Core,
@@ -38,7 +38,7 @@ impl Peers {
         self.is_fit_to_lead(voter, lately) && !self.has_diverged(voter)
     }
 
-    /// Returns whether this voter's applications are healthy enough for a transfer for links or preference.
+    /// Returns whether this voter's applications are healthy enough for an optional transfer of leadership.
     pub(super) fn is_equally_healthy(&self, core: &Core, voter: Incarnation) -> bool {
         if self.applications.is_fitness_changing(voter)
             || self.leader_failures.expected_backlog(voter).is_some()

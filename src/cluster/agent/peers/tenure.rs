@@ -1,4 +1,4 @@
-//! Decides whether this member is active (PROTOCOL AO1).
+//! Decides whether this member is active, that is, may run its active-only applications (PROTOCOL AO1).
 
 use super::virtual_ip::{address_permit_ms, is_permit_denied};
 use crate::agent::core::Core;

@@ -30,7 +30,7 @@ pub(in crate::agent) struct VirtualIpState {
     vacated_term: Option<Term>,
     /// The time of the last report that said that the addresses can be set.
     last_able_at: Timestamp,
-    /// True if this member has handed over to an unfit voter since then.
+    /// True if this member has handed over to an unfit voter since `last_able_at`.
     has_handed_over: bool,
     /// True if this card of a pair has supported no other leader since its last permit as the leader.
     is_uncontested: bool,
@@ -38,7 +38,7 @@ pub(in crate::agent) struct VirtualIpState {
     yielded_at: Option<Timestamp>,
     /// Since when all reports have said that the addresses are set.
     held_since: Option<Timestamp>,
-    /// The time of the last report that said so.
+    /// The time of the last report that said that the addresses are set.
     held_at: Timestamp,
     expiry: AddressExpiry,
 }
@@ -64,7 +64,7 @@ impl VirtualIpState {
         }
     }
 
-    /// Returns the latest term that is vacated if this agent ends now.
+    /// Returns the latest term whose addresses are released for good if this agent exits now.
     pub(in crate::agent) fn vacated_term_at_exit(&self) -> Option<Term> {
         self.vacated_term.max(self.cleared_term.filter(|_| !self.may_hold))
     }
@@ -250,7 +250,7 @@ pub(super) fn is_permit_denied(core: &Core, peers: &mut Peers, pair: &PairContro
         || update_address_yield(core, peers, pair)
 }
 
-/// Returns whether the older card of a split pair (P8), or a second cluster (T11), keeps the addresses.
+/// Leaves the addresses to the older card of a split pair (P8) or a second cluster (T11). True while it does.
 fn update_address_yield(core: &Core, peers: &mut Peers, pair: &PairController) -> bool {
     let now = core.now.monotonic;
     let is_older = |partner: Incarnation| {

@@ -1,5 +1,5 @@
-//! Handles contact with a second cluster after a split brain (PROTOCOL T8 to T11). It gives up its data by
-//! itself only if the other side has all its changes. Otherwise, it goes on until an operator chooses.
+//! Handles contact with a second cluster after a split brain (PROTOCOL T8 to T11). A member discards its
+//! data by itself only if the other side has all its changes. Otherwise, an operator must choose.
 
 use crate::agent::context::AgentContext;
 use crate::agent::core::{Core, Phase};
@@ -109,7 +109,7 @@ impl Agent {
     }
 
     /// Handles the token of a connected member that takes over (T9). With a newer log, this member
-    /// waits until the survivor has started, and says what it has (T8).
+    /// waits until the survivor has started, and has reported its data (T8).
     pub(in crate::agent) fn follow_survivor(&mut self, by: Incarnation, secret: [u8; 16]) {
         self.takeover_invitation = Some((by, secret));
 
@@ -176,7 +176,7 @@ impl Agent {
         Some(JoinToken { secret, authority: Digest(Sha256::digest(certificate).into()) })
     }
 
-    /// Carries out the operation `rejoin`: an operator gives up the data of this member.
+    /// Carries out the operation `rejoin`: an operator discards the data of this member.
     pub(in crate::agent) fn rejoin(&mut self, reply: ReplyTo, is_test: bool) {
         let next = match plan_rejoin(&self.ctx) {
             Ok(next) => next,
@@ -223,7 +223,7 @@ fn plan_rejoin(ctx: &AgentContext) -> Result<NextStart, &'static str> {
 
 /// Returns whether a survivor has every change in the log of this member.
 fn has_all_changes(ctx: &AgentContext, fork: &Fork) -> bool {
-    // A member that is catching up must not leave a side that has gone on.
+    // A member that is catching up must not leave a cluster that has committed newer entries.
     let own_last = ctx.node.last_position();
     let mut logs = ctx.peers.connected().iter().filter_map(|peer| ctx.peers.log_ends.get(peer));
     if logs.any(|last| is_ahead(*last, own_last) && is_ahead(*last, fork.last)) {

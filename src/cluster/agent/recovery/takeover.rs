@@ -74,7 +74,7 @@ pub fn takeover_advice(command: &str) -> String {
     )
 }
 
-/// Gives the error about a missing leader this advice, if it fits the state of the pair.
+/// Replaces the message of a no-leader error by `takeover_advice`, if the pair's state allows a takeover.
 pub fn with_takeover_advice(error: RequestError, pair: Option<&PairState>) -> RequestError {
     let Some(command) = pair.and_then(PairState::takeover_command) else { return error };
 
@@ -82,7 +82,7 @@ pub fn with_takeover_advice(error: RequestError, pair: Option<&PairState>) -> Re
         .with(ErrorInfo::Quorate { element: COMMAND_ELEMENT.into(), text: command })
 }
 
-/// Returns whether an error has got this advice.
+/// Returns whether `with_takeover_advice` has changed an error.
 pub fn advises_takeover(error: &RequestError) -> bool {
     error.info.iter().any(
         |info| matches!(info, ErrorInfo::Quorate { element, .. } if &**element == COMMAND_ELEMENT),
@@ -90,7 +90,7 @@ pub fn advises_takeover(error: &RequestError) -> bool {
 }
 
 impl Agent {
-    /// Checks whether this member may go on without the `lost` ones, and returns what that means. With
+    /// Checks whether this member may go on without the `lost` ones, and returns the warnings. With
     /// an `operator`, also ends the agent for the takeover.
     pub(in crate::agent) fn take_over(
         &mut self,

@@ -123,7 +123,7 @@ pub(in crate::agent) fn check_change_operation(
     checked.map_err(|error| RequestError { path: None, ..error })
 }
 
-/// Where a request came from, for the log. Only its origin knows this.
+/// Where a request came from, for the audit log. Only its origin knows this.
 #[derive(Debug, Clone)]
 pub(in crate::agent) struct RequestSource {
     pub(in crate::agent) host: SmolStr,
@@ -131,7 +131,7 @@ pub(in crate::agent) struct RequestSource {
     pub(in crate::agent) operation: &'static str,
 }
 
-/// A committed change that its origin may not have applied and logged yet.
+/// A committed change that its origin may not have applied and written to its audit log yet.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::agent) struct UnauditedChange {
     pub(in crate::agent) index: LogIndex,

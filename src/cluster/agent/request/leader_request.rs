@@ -95,7 +95,7 @@ impl RequestContent {
         matches!(self, Self::Control(body) if matches!(**body, Control::Logins(_)))
     }
 
-    /// Returns the change of the known validators, if this is one.
+    /// Returns the change of the registered validators, if the request is such a change.
     pub(in crate::agent) fn validator_change(&self) -> Option<&ValidatorChange> {
         let Self::Control(body) = self else { return None };
         if let Control::Validators(change) = &**body { Some(change) } else { None }

@@ -113,11 +113,11 @@ pub(in crate::agent) fn paths_overlap(paths: &[Vec<NodeId>], changed: &[KeyPath]
     !changed.is_empty() && (paths.is_empty() || paths.iter().any(touches))
 }
 
-/// The data without whose application nothing may change.
+/// The paths of a required application. Their data must not change unless it has validated the change.
 pub(in crate::agent) struct RequiredPaths {
-    /// There are none if all data are meant.
+    /// Empty if the application is required for all data.
     paths: Vec<(Vec<NodeId>, Influences)>,
-    /// These paths, and those of the data that decide about their defaults.
+    /// These paths, and those of the data on which their defaults depend.
     pub(in crate::agent) watched_paths: Vec<Vec<NodeId>>,
 }
 

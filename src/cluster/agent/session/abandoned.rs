@@ -23,7 +23,7 @@ impl SessionRole {
         self.abandoned_request = Some(AbandonedRequest { txid, retry_at: due });
     }
 
-    /// Raises this node's sequence floor above the abandoned requests, unless a later request has done so.
+    /// Makes sure that abandoned requests can never commit, by raising this node's sequence floor above them.
     pub(super) fn close_abandoned(&mut self, ctx: &mut AgentContext) {
         let now = ctx.now.monotonic;
         let Some(AbandonedRequest { txid, .. }) =

@@ -32,8 +32,8 @@ struct AuditedChange<'a> {
 }
 
 impl SessionRole {
-    /// Logs the new revision, if this member is its origin. The leader logs it if there is no origin, or
-    /// if the origin is away or far behind. Entries that are applied again after a start are not logged.
+    /// Logs the new revision, if this member is its origin. The leader logs it if there is no origin, or if
+    /// the origin is disconnected or far behind. Entries that are applied again after a start are not logged.
     pub(in crate::agent) fn audit_commit(
         &mut self,
         ctx: &mut AgentContext,
@@ -86,8 +86,8 @@ impl SessionRole {
         }
     }
 
-    /// Logs the changes of an origin that is lost or far behind, except for the newest `keep_count` ones. If
-    /// the origin logs one of them, too, that change has two lines.
+    /// Logs the changes of an origin that is lost or far behind, except for the newest
+    /// `keep_count`. If the origin logs such a change too, it gets two audit lines.
     pub(in crate::agent) fn audit_for_origin(
         &self,
         ctx: &mut AgentContext,

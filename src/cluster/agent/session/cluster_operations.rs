@@ -456,7 +456,7 @@ fn transaction_outcome(
     }
 }
 
-/// Records for the status that a node waits to replace the member with its name or address (G2).
+/// Records, for the status, that an empty node waits to replace the member with its name or address (G2).
 fn record_empty_member(core: &mut Core, invitee: &Invitee) {
     let Core { state, info: facts, .. } = core;
     facts.empty_members.retain(|member, _| state.member(*member).is_some());

@@ -344,7 +344,7 @@ impl SessionRole {
         open.map_or_else(Identity::default, |open| open.client.identity.clone())
     }
 
-    /// Lets a new session have this id, because the connection of the last one has ended.
+    /// Lets a new session have this id, because the connection of its previous holder has ended.
     pub(in crate::agent) fn free_early_id(&mut self, id: SessionId) {
         self.early_ids.closing_ids.remove(&id);
     }

@@ -269,7 +269,7 @@ impl SessionRole {
                 .visible_to(&node_candidate.candidate, Some(session))
                 .clone(),
         );
-        // A session must not inherit the edits of another one that have changed nothing.
+        // A session must not inherit the no-op edits of another session.
         if node_candidate.last_editor != Some(session)
             && node_candidate.rollback_state.author() != Some(session)
             && candidate.equals_base()
@@ -400,7 +400,7 @@ impl SessionRole {
                 &node_candidate.editors.changes_at(at),
             )]);
         }
-        // The new owner must not inherit edits that have changed nothing.
+        // The new owner must not inherit no-op edits.
         node_candidate.reset(ctx);
         node_candidate.lock = Some((from.session, holder));
         ctx.candidate_losses.own_edits.mark_noticed();

@@ -36,7 +36,7 @@ pub(in crate::agent) struct PendingRequest {
     pub(in crate::agent) commits_candidate: bool,
     pub(in crate::agent) request: LeaderRequest,
     pub(super) source: Option<RequestSource>,
-    /// For a commit of a candidate: whether it confirms another one. The content of `request` may be dropped.
+    /// For a commit of a candidate: whether it confirms a pending commit. It outlives the request's content.
     pub(super) confirms: Option<bool>,
     /// The term of the leader to which the request was last sent, or 0 if it was never sent.
     pub(super) term: Term,

@@ -19,7 +19,7 @@ use quorate_model::request::operations::{
 };
 
 impl SessionRole {
-    /// Checks or commits a private candidate. The leader treats it like a commit of the shared one.
+    /// Checks or commits a private candidate. The leader treats it like a commit of the shared candidate.
     pub(super) fn handle_private_transaction(
         &mut self,
         ctx: &mut AgentContext,
@@ -95,7 +95,7 @@ impl SessionRole {
     }
 
     /// Returns the persist-id of a pending commit of this family, if this session may end it. A
-    /// commit with edits never confirms that of another user by accident.
+    /// commit with edits never confirms another user's commit by accident.
     fn persist_id_for(
         &self,
         ctx: &AgentContext,

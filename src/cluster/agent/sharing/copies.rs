@@ -158,7 +158,7 @@ impl CopyStore {
         !ctx.was_removed(name.0) && self.serials.get(name).is_none_or(|held| *held < serial)
     }
 
-    /// Handles a member's announcement that it holds these copies.
+    /// Fetches the missing copies among those that a member has announced.
     pub(super) fn on_copy_versions(
         &mut self,
         ctx: &mut ShareContext<'_>,

@@ -174,7 +174,7 @@ impl Core {
         self.parameters.memory.configuration()
     }
 
-    /// Replaces an estimate that says that running does not fit by its real size.
+    /// Measures the real size of running, if the estimate exceeds the memory limit.
     pub(super) fn measure_running(&mut self) {
         self.info.headroom.measure_if_due(&self.state, self.parameters.memory);
 

@@ -181,7 +181,7 @@ impl AgentContext {
     }
 }
 
-/// Returns the prospects of this member and of the connected ones.
+/// Returns the forecasts of this member and of the connected ones.
 fn forecasts(ctx: &AgentContext) -> impl Iterator<Item = (Incarnation, &SwitchForecast)> {
     let members = std::iter::once(&ctx.switchover.own_id).chain(ctx.peers.connected());
     members
@@ -197,7 +197,7 @@ fn dry_run_order(ctx: &AgentContext) -> DryRunRequest {
     }
 }
 
-/// Returns whether a prospect is about the data of the present attempt.
+/// Returns whether a forecast is about the data of the present attempt.
 fn is_for_current_attempt(ctx: &AgentContext, forecast: &SwitchForecast) -> bool {
     ctx.switchover.plan.holds_requests() && forecast.order == Some(dry_run_order(ctx))
 }
@@ -231,7 +231,7 @@ fn switch_error(ctx: &AgentContext, obstacle: SwitchObstacle) -> RequestError {
     errors::operation_failed(message)
 }
 
-/// Asks the members for a dry run on the present data. It repeats that, because a message can be lost.
+/// Asks the members for a dry run on the present data. Repeats the request, since it can be lost.
 fn order_dry_runs(ctx: &mut AgentContext) {
     let order = dry_run_order(ctx);
     if ctx

@@ -75,7 +75,7 @@ impl DryRunSchedule {
         self.last = Some((run, result));
     }
 
-    /// Returns the prospect of a member with this free space.
+    /// Returns the forecast of a member with this free space.
     pub(super) fn forecast(&self, free_space: FreeSpace) -> SwitchForecast {
         let Some((run, result)) = &self.last else { return SwitchForecast::default() };
         SwitchForecast {

@@ -1,8 +1,8 @@
 //! The switch of a cluster to new models (PROTOCOL K1 to K5).
 //!
-//! A member serves the models that are in force, and offers those in its files. When all offer the same, the leader
-//! lets the open requests end. If the conversion of the data loses nothing, all members start again with the new
-//! models, and A9 puts the converted data in force.
+//! A member serves the models that are in force, and offers those in its files. When all offer the
+//! same, the leader lets the open requests end. If the conversion of the data loses nothing, all
+//! members start again with the new models, and the first leader commits the converted data (A9).
 
 mod coordination;
 mod dry_runs;

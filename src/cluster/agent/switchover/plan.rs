@@ -17,7 +17,7 @@ pub(super) struct SwitchPlan {
     next_attempt: Timestamp,
     /// The beginning of the last attempt.
     pub(super) attempt_started: Timestamp,
-    /// Exists if an operator wants the switch, even without the members that are away.
+    /// Set if an operator forces the switch, even without disconnected members. Says if data may be lost.
     pub(super) forced_on_loss: Option<OnLoss>,
 }
 

@@ -10,7 +10,7 @@ use crate::replication::state::{LockTarget, State};
 use quorate_model::base::ids::SessionKey;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The losses that this member knows by itself.
+/// The discarded edits and lost locks that this member tracks outside the log.
 #[derive(Debug, Default)]
 pub(in crate::agent) struct CandidateLosses {
     /// The edits that the candidate of this node has lost. They also count after it has gone out of use.

@@ -7,7 +7,7 @@ use crate::replication::state::State;
 use quorate_model::base::ids::Revision;
 use quorate_model::datastore::candidate::Candidate;
 
-/// The old data in the base of a candidate may take this part of the memory for running.
+/// The old data in the base of a candidate may take the memory for running, divided by this.
 const OLD_BASE_DIVISOR: usize = 4;
 /// The divisor for edits on top of a pending confirmed commit. Its rollback cannot be refused, and
 /// lists their changes to make them again, which takes several times their memory.

@@ -90,8 +90,8 @@ pub(in crate::agent) fn check_forwarded_size(
     Err(errors::resource_denied("quorate:memory-full", message.to_owned()))
 }
 
-/// Refuses a change of so many encoded bytes, if another member could not receive it. That member cannot
-/// refuse it, and has it in memory several times until it is applied.
+/// Refuses a change of `bytes` encoded bytes if another member could not receive it. That member
+/// cannot refuse it, and has it in memory several times until it is applied.
 pub(in crate::agent) fn check_replicated_size(
     ctx: &AgentContext,
     state: &State,

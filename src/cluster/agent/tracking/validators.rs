@@ -21,13 +21,13 @@ use std::sync::Arc;
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct OwnValidators {
     pub registered: KnownValidators,
-    /// The releases of a single node below the feature level `KNOWN_VALIDATORS`.
+    /// The validators that an operator has released while the log cannot record it (`KNOWN_VALIDATORS`).
     pub released_validators: BTreeSet<String>,
-    /// The names whose absence stops no change, on whichever member they were known.
+    /// The applications in the setting `retired_validators`. Their absence never blocks a commit, on any member.
     pub retired_validators: BTreeSet<String>,
 }
 
-/// The instance of a known validator on one member.
+/// The instance of a registered validator on one member.
 pub(in crate::agent) struct ValidatorInstance<'a> {
     pub(in crate::agent) member: &'a Member,
     pub(in crate::agent) name: &'a str,
@@ -35,7 +35,7 @@ pub(in crate::agent) struct ValidatorInstance<'a> {
 }
 
 impl OwnValidators {
-    /// Returns the validators of a member. `own_id` is this node.
+    /// Returns the registered validators of a member, except retired ones. `own_id` is this node.
     fn registered_on<'a>(
         &'a self,
         state: &'a State,
@@ -50,7 +50,7 @@ impl OwnValidators {
         registered.iter().filter(|(name, _)| !self.retired_validators.contains(*name))
     }
 
-    /// Returns the released applications of a member. `own_id` is this node.
+    /// Returns the released applications of a member, which block no commits. `own_id` is this node.
     fn released_on<'a>(
         &'a self,
         state: &'a State,
@@ -61,7 +61,7 @@ impl OwnValidators {
         state.validators.on_member(member).released.keys().chain(unlogged)
     }
 
-    /// Returns the known and the released applications of all members, for operators.
+    /// Returns the registered and the released applications of all members, for operators.
     pub(in crate::agent) fn states(
         &self,
         state: &State,
@@ -89,7 +89,7 @@ impl OwnValidators {
 }
 
 impl AgentContext {
-    /// Returns whether absent validators stop changes in this state, and can be released.
+    /// Returns whether absent validators block commits in this state, until an operator releases them.
     pub(in crate::agent) fn tracks_validators(&self, state: &State) -> bool {
         state.level >= KNOWN_VALIDATORS || self.peers.is_standalone
     }
@@ -107,7 +107,7 @@ impl AgentContext {
         };
     }
 
-    /// Returns the known validators of all members.
+    /// Returns the registered validators of all members.
     pub(in crate::agent) fn validator_instances<'a>(
         &'a self,
         state: &'a State,
@@ -131,7 +131,7 @@ impl AgentContext {
         self.parameters.validators.released_on(state, own_id, member).any(|other| other == name)
     }
 
-    /// Returns whether a participant that has failed would also stop the next change, and can be released.
+    /// Returns whether a participant that has failed blocks further commits until an operator releases it.
     pub(in crate::agent) fn blocks_until_released(&self, state: &State, name: &str) -> bool {
         let mut participants = state.members.iter().flat_map(|member| member.participants.iter());
         let is_mandatory = participants.any(|participant| {
@@ -146,7 +146,7 @@ impl AgentContext {
         self.is_released(&self.state, self.parameters.incarnation, name)
     }
 
-    /// Checks that an application can stop changes, and that the user may release it.
+    /// Checks that an application can block commits, and that the user may release it.
     pub(in crate::agent) fn check_release(
         &self,
         state: &State,
@@ -172,7 +172,7 @@ impl AgentContext {
         Ok(())
     }
 
-    /// Releases an application of a single node whose log cannot hold that yet.
+    /// Releases an application of a standalone node whose feature level has no log entry for this.
     pub(in crate::agent) fn release_locally(
         &mut self,
         name: String,
@@ -188,14 +188,14 @@ impl AgentContext {
         Ok(())
     }
 
-    /// Returns whether the log has the options of an application of this node, as far as it can.
+    /// Returns false if the log still has to record the options of this local validator.
     pub(in crate::agent) fn is_log_up_to_date(&self, name: &str) -> bool {
         let logged = &self.state.validators.on_member(self.parameters.incarnation).registered;
         let options = self.parameters.validators.registered.get(name);
         self.state.level < KNOWN_VALIDATORS || options.is_none() || options == logged.get(name)
     }
 
-    /// Tells the leader that a validator of this node is back, or has missed a deadline.
+    /// Tells the leader that a validator of this node responds again, or else has missed a deadline.
     pub(in crate::agent) fn report_validator(&mut self, name: &str, is_responsive: bool) {
         if !self.parameters.validators.registered.contains_key(name) {
             return;

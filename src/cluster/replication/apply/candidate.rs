@@ -26,7 +26,7 @@ pub(in crate::replication) fn edit_candidate(
     apply_step(state, request, step, ExplicitForm::Tree, own_schema)
 }
 
-/// Applies `Body::CandidateUpdate`. `LostEdits::apply_entry` does the rest.
+/// Applies `Body::CandidateUpdate`. `LostEdits::apply_entry` records the lost edits.
 pub(in crate::replication) fn update_candidate(
     state: &mut State,
     request: &RequestHeader,
@@ -128,7 +128,7 @@ pub(in crate::replication) fn roll_back_candidate(
     };
     shared.rollback.undo(state.models(own_schema), &mut shared.candidate, &undoing);
 
-    // The author's commit would bring back the undone one without the data of other members.
+    // If the author committed again, it would restore the undone commit without other members' data.
     let is_foreign_change = |name: &SmolStr| {
         *name != shared.member && undone_running.local(name) != state.running.local(name)
     };

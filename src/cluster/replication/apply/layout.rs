@@ -30,7 +30,7 @@ pub(in crate::replication) fn change_layout(
                 Ok(layout) => layout,
                 Err(reason) => return Applied::Unreadable(reason),
             };
-            // An empty configuration need not be valid, so nobody is known to have a valid view.
+            // An empty configuration need not be valid, so no member's view is known to be valid.
             let members =
                 if state.revision == Revision(0) { Vec::new() } else { state.member_names() };
             let Ok(moved) = running.with_layout(schema, layout, &members) else {

@@ -212,7 +212,7 @@ fn apply_body(
     }
 }
 
-/// Returns running with the first access rules, if they come into force with this new level (M6).
+/// Returns running with the first access rules, if they take effect with this new level (M6).
 pub(super) fn initial_access_rules(
     state: &State,
     level: FeatureLevel,
@@ -231,8 +231,8 @@ fn next_session_id_block(state: &mut State) -> Range<u32> {
 
 /// Applies `NodeUp` (A5).
 ///
-/// A new boot ends the sessions and locks of the earlier boots. A known boot that was taken for
-/// lost is up again, and participants that have started are asked about changes from now on.
+/// A new boot ends the sessions and locks of the earlier boots. A known boot that was declared down
+/// is up again, and participants that have started are asked about changes from now on.
 fn node_up(state: &mut State, body: &Body) -> Applied {
     let Body::NodeUp { incarnation, boot, number, name, address, participants, key, .. } = body
     else {
@@ -376,8 +376,8 @@ pub(super) fn add_history_note_from(
     state.push_history(line);
 }
 
-/// Returns true if the transaction has an outcome or is closed (A2). Otherwise raises the floor of
-/// its origin.
+/// Returns true if the request is a duplicate, or too old to take effect (A2). Otherwise raises
+/// `seq_floor` of its origin, and forgets the requests below that.
 pub(super) fn deduplicate(state: &mut State, request: &RequestHeader) -> bool {
     let txid = request.txid;
     if state.committed_txs.contains_key(&txid) || state.applied_requests.contains(&txid) {

@@ -149,7 +149,7 @@ impl State {
         self.previous_schema.as_deref().unwrap_or(own_schema)
     }
 
-    /// Like `models`, but returns a shared reference.
+    /// Returns the schema whose numbers the trees have, in an `Arc`.
     pub fn shared_models(&self, own_schema: &Arc<Schema>) -> Arc<Schema> {
         Arc::clone(self.previous_schema.as_ref().unwrap_or(own_schema))
     }

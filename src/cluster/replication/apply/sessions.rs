@@ -59,7 +59,7 @@ pub(in crate::replication) fn unlock(
     Applied::Done(Effect::default())
 }
 
-/// Applies a partial lock or its end (A4). The leader has checked that nothing is in its way (L16).
+/// Applies a partial lock or its end (A4). The leader has checked for conflicts (L16).
 pub(in crate::replication) fn partial_lock_step(
     state: &mut State,
     request: &RequestHeader,

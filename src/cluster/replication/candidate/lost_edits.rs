@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub enum LostEdits {
     #[default]
     None,
-    /// No client knows of the loss. Further edits may be only the rest of a change.
+    /// No client knows of the loss. Its next edits may continue a change whose start is lost.
     Unnoticed(LossCause),
     /// A client knows that the candidate was emptied, so its next edit begins a whole change.
     Noticed(LossCause),
@@ -73,12 +73,12 @@ impl LostEdits {
         }
     }
 
-    /// Handles a request that ends all edits anyway.
+    /// Clears the record, for a request that empties the candidate anyway.
     pub(crate) fn forget(&mut self) {
         *self = Self::None;
     }
 
-    /// Follows the candidate of the cluster through an entry that has taken effect on `before`.
+    /// Updates the record for an entry that has taken effect on the state `before`.
     pub(crate) fn apply_entry(&mut self, before: &State, body: &Body) {
         let had_edits = || {
             before.candidate.as_ref().is_some_and(|shared| shared.visible_to(None).is_modified())

@@ -143,7 +143,7 @@ pub enum CandidateUpdate {
     LossReported,
 }
 
-/// The leader's decision on the candidate, in the entry that reaches `ONE_CANDIDATE` (Q8).
+/// Whether the candidate survives the upgrade to the feature level `ONE_CANDIDATE` (Q8).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CandidateAtUpgrade {
     /// True if the leader uses the logged candidate both before and afterwards.

@@ -16,7 +16,7 @@ use smol_str::SmolStr;
 /// One edit of the candidate in the log, or all of them in a snapshot. Trees and diffs are encoded by `yang::tree`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CandidateStep {
-    /// Only the first edit has it.
+    /// The base of the candidate. Only the first edit has one.
     start: Option<CandidateStart>,
     #[serde(with = "serde_bytes")]
     diff: Vec<u8>,

@@ -9,7 +9,7 @@ pub enum SeedState {
     Own,
     /// The seed has no data. Its number changes with each start, and with each attempt to join.
     Empty(u64),
-    /// The seed has no data, but knows of a cluster: a learner has called it, or it was a member.
+    /// The seed has no data, but knows of a cluster: a learner has contacted it, or it was a member.
     Called(u64),
     Member,
     Unknown,

@@ -26,7 +26,7 @@ pub struct Takeover {
     pub random: u64,
     #[serde(default)]
     pub followers: Vec<Follower>,
-    /// Set if a card has decided this by itself (PROTOCOL P10).
+    /// The missing partner, if a card of a pair has taken over automatically (PROTOCOL P10).
     #[serde(default)]
     pub absent_partner: Option<SmolStr>,
 }

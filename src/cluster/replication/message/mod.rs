@@ -46,8 +46,8 @@ use smol_str::SmolStr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// One message to another member. Its position is its number, so a retired one keeps its position.
-/// The decoder ignores its content, which a member may send while it catches up.
+/// One message to another member. A variant is encoded by its position, so obsolete variants stay.
+/// The decoder ignores their content, which a member may still send while it catches up.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum PeerMessage {
     /// A Raft frame, on the connection that `lane` names.
@@ -89,7 +89,7 @@ pub enum PeerMessage {
     AwaitAck { txid: TxId, index: LogIndex, within_ms: u64 },
     /// To a node that was removed from the cluster: it gets no further messages.
     Removed,
-    /// `ScopedPrepare` has replaced it.
+    /// Obsolete and ignored. See `ScopedPrepare`.
     RetiredPrepare,
     /// To the leader: the verdict of the participants.
     Verdict { term: Term, slot: u64, kind: PrepareKind, verdict: Verdict },
@@ -124,12 +124,12 @@ pub enum PeerMessage {
     RequestForView(SmolStr, Box<TxRequest>),
     /// Replaces `ScopedPrepare` while data are node-local: the diff changes the view of this member.
     PrepareForView(SmolStr, Box<Prepare>, Box<ValidationScope>),
-    /// To all members: the virtual addresses of this term and all earlier ones are gone for good
-    /// (PROTOCOL VA3).
+    /// To all members: the virtual addresses of this term and all earlier ones are released, so the
+    /// next leader may set them at once (PROTOCOL VA3).
     Vacated { term: Term },
     /// To all members: the settings of the sender (PROTOCOL G5).
     Settings(CommonSettings),
-    /// `ModelOffer` has replaced it.
+    /// Obsolete and ignored. See `ModelOffer`.
     RetiredOffer,
     /// From the leader to the members that have made an offer: start again with other models (PROTOCOL K3).
     SwitchModels(SwitchOrder),
@@ -137,7 +137,7 @@ pub enum PeerMessage {
     LeaderPreference(u8),
     /// From a member that takes over: join its new lineage with a token of this secret (PROTOCOL T9).
     FollowTakeover([u8; 16]),
-    /// Something that members share outside the log.
+    /// Health reports, relayed requests and application state, which are not in the log.
     Shared(Box<SharedMessage>),
     /// A `Request` or `RequestForView` with conditions.
     ConditionalRequest((ClientEtags, Vec<(KeyPath, Digest)>), Option<SmolStr>, Box<TxRequest>),
@@ -158,17 +158,17 @@ pub enum PeerMessage {
     /// To the leader of this term: the sender has received this entry, and answers no read before it
     /// has applied it (PROTOCOL ACK).
     Receipt(LogPosition),
-    /// To all members (PROTOCOL AO3).
+    /// To all members: whether the sender's active-only applications may still run (PROTOCOL AO3).
     Activity(ActivityReport),
-    /// From the leader to a voter: this entry of its term is on its disk (PROTOCOL ST).
+    /// From the leader to a voter: this entry is on the leader's disk, so the voter may commit it (ST).
     Stored(LogPosition),
     /// Replaces `ConditionalRequest` if the conditions have an exemption. From the feature level `KNOWN_VALIDATORS` on.
     ExemptRequest(Box<ChangeConditions>, Option<SmolStr>, Box<TxRequest>),
-    /// To the leader. From the feature level `KNOWN_VALIDATORS` on.
+    /// To the leader: whether a validator responds. From the feature level `KNOWN_VALIDATORS` on.
     Validator(ValidatorStatus),
 }
 
-/// A known validator is available again, or has just missed a deadline (PROTOCOL L19).
+/// Reports that a registered validator responds again (true), or has missed a deadline (false).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ValidatorStatus {
     pub(crate) name: String,
@@ -181,7 +181,7 @@ pub struct SwitchOrder {
     pub(crate) models: ServedModels,
     /// The last entry of the leader. It is committed, and every reader sees it.
     pub(crate) last: LogPosition,
-    /// The latest term whose virtual addresses are gone for good (PROTOCOL VA3).
+    /// The latest term whose virtual addresses are released (PROTOCOL VA3).
     pub(crate) vacated_term: Option<Term>,
 }
 
@@ -244,7 +244,7 @@ pub struct TxRequest {
     pub(crate) test_only: bool,
     pub(crate) comment: Option<String>,
     pub(crate) body: RequestBody,
-    /// A message has them in `ConditionalRequest`.
+    /// On the wire, `ConditionalRequest` carries the conditions.
     #[serde(skip)]
     pub(crate) conditions: ChangeConditions,
 }
@@ -281,7 +281,7 @@ pub(crate) enum RequestBody {
     SessionEnd(SessionKey),
     Control(Box<Control>),
     Shared(CandidateRequest),
-    /// Like `Validate`, as the difference from a revision.
+    /// A configuration to validate, as the difference from a revision.
     ValidateChange(Revision, #[serde(with = "serde_bytes")] Vec<u8>, ExplicitNodes),
 }
 
@@ -421,7 +421,7 @@ pub(crate) struct CandidateChange {
     pub(crate) confirms: bool,
 }
 
-/// The nodes that a request contains: `datastore::stated::ExplicitData` in the form for messages.
+/// The nodes that a request contains: `ExplicitData` in the form for messages.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) enum ExplicitNodes {
     Everything,

@@ -12,29 +12,29 @@ pub struct PairReport {
     pub(crate) card: CardState,
 }
 
-/// The state of a card, as far as it concerns its partner.
+/// The state of a card. Both cards use it to decide who votes, and whether a failover is possible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CardState {
     pub(crate) is_armed: bool,
-    /// True if the card has valid data and space for the next log entry, and has stored its `NodeUp`.
+    /// True if the card has valid data and free disk space, and has logged its start. Promotion needs it.
     pub(crate) is_healthy: bool,
     pub(crate) fence_health: FenceHealth,
-    /// True if a required application of the card is away.
+    /// True if a required application is disconnected. The status then shows an obstacle to failover.
     pub(crate) lacks_application: bool,
-    /// True if the card cannot set the virtual addresses.
+    /// True if the card has no interface for the virtual addresses. This is an obstacle to failover, too.
     pub(crate) lacks_interface: bool,
-    /// Set if the card wants to give up its vote.
+    /// Set if the card asks to become a learner. If it leads, it first hands over to its partner.
     pub(crate) demotion_reason: Option<DemotionReason>,
     /// True if the card leads as the only voter.
     pub(crate) leads_as_only_voter: bool,
-    /// True if the card stays the only voter, because it knows that its partner stops.
+    /// True if the card will stay the only voter. A partner that shuts down waits for this before it exits.
     pub(crate) may_partner_stop: bool,
     /// True if the card leads, and has decided to switch to new models.
     pub(crate) is_switching_models: bool,
     pub(crate) is_testing_fence: bool,
-    /// The boot of the partner that the fence of this card has last reported as ended.
+    /// The last boot of the partner that this card's fence claims to have stopped.
     pub(crate) fenced_boot: Option<u64>,
-    /// True if the fence of the partner has reported the present boot of this card as ended.
+    /// True if the partner's fence claims to have stopped this running card. The partner then distrusts it.
     pub(crate) has_survived_fence: bool,
 }
 
@@ -42,15 +42,15 @@ pub(crate) struct CardState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum FenceHealth {
     Ready,
-    /// `quorate attend` does not run.
+    /// The privileged process `quorate attend`, which runs the fence, is not running.
     HelperDown,
-    /// `quorate attend` has no fence.
+    /// No fence is configured for `quorate attend`.
     Missing,
-    /// The last run has failed.
+    /// The last run of the fence has failed.
     Failed,
 }
 
-/// A reason to give up a vote. If both cards have one, the later one in this list counts.
+/// Why a card asks to become a learner, by rising priority. If both ask, the higher priority is demoted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum DemotionReason {
     FenceTest,

@@ -7,10 +7,10 @@ use quorate_model::base::ids::{Incarnation, SessionId};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-/// A message about something that members share outside the log. A retired one keeps its position.
+/// A message about data that members share outside the log. Obsolete variants keep their position.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SharedMessage {
-    /// `HealthReport` has replaced it.
+    /// Obsolete and ignored. See `HealthReport`.
     RetiredReport,
     /// To one member: carry out this request of a client. It is never sent again.
     Request(Serial, RelayedRequest),
@@ -28,7 +28,7 @@ pub enum SharedMessage {
         #[serde(with = "serde_bytes")]
         bytes: Vec<u8>,
     },
-    /// `HealthReport` has replaced it.
+    /// Obsolete and ignored. See `HealthReport`.
     RetiredDeviceReport,
     /// To all members: the problems and the applications of the sender. It replaces reports with a lower serial.
     HealthReport(Serial, MemberReport, Vec<ApplicationReport>),

@@ -80,8 +80,8 @@ impl LockTarget {
 
 /// A lock that a session holds.
 ///
-/// Invariant: `fence` is the log index at which the lock was granted. A request with another fence
-/// is void (PROTOCOL F24).
+/// Invariant: `fence` is a fencing token, the log index at which the lock was granted. A request
+/// with another token has no effect (PROTOCOL F24).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lock {
     pub(crate) target: LockTarget,
@@ -444,7 +444,7 @@ impl State {
         self.level >= ACCESS_RULES
     }
 
-    /// Returns the host keys of the cluster. Those from before a founding that has failed do not count.
+    /// Returns the host keys of the cluster. Keys that a failed `cluster init` has left are ignored.
     pub(crate) fn shared_host_keys(&self) -> Option<Arc<HostKeys>> {
         self.host_keys.clone().filter(|_| self.cluster_identity.is_some())
     }
@@ -483,8 +483,8 @@ impl State {
         Some(SessionKey { incarnation, boot, id })
     }
 
-    /// Returns true if the member of the session counts as running. When a member is taken for
-    /// lost, everything that its sessions hold is released.
+    /// Returns true if the member of the session counts as running. When a member is declared down,
+    /// everything that its sessions hold is released.
     pub(crate) fn is_up(&self, session: SessionKey) -> bool {
         self.member(session.incarnation).is_some_and(|member| member.is_up)
     }

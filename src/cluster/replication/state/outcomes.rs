@@ -1,15 +1,15 @@
-//! The revisions that the transactions of the commit history have made.
+//! Maps each transaction in the commit history to the revision that it created.
 
 use super::window::Window;
 use quorate_model::base::ids::{Revision, TxId};
 
-/// The origins share this many upper bounds. Sharing one only costs a search.
+/// The number of high-water marks. Origins that share a mark only cause needless searches.
 const BUCKETS: usize = 8;
 
-/// A map in the order of insertion. `apply` copies the state for each entry, and a persistent tree would then
-/// copy two paths. Almost all lookups are for a new transaction, which lies above the bound of its origin.
+/// The committed transactions with their revisions, so that a repeated request is recognized. It is a queue,
+/// which is cheap to copy. A new transaction is above its origin's high-water mark, and needs no search.
 ///
-/// Invariant: no transaction occurs twice, and none is above its bound.
+/// Invariant: no transaction occurs twice, and none is above the high-water mark of its bucket.
 #[derive(Debug, Clone, Default)]
 pub struct CommittedTransactions {
     oldest_first: Window<(TxId, Revision)>,
@@ -39,7 +39,7 @@ impl CommittedTransactions {
         }
     }
 
-    /// Removes an outcome. That is quick for the oldest one.
+    /// Removes a transaction. This is quick only for the oldest transaction.
     pub(crate) fn remove(&mut self, txid: &TxId) {
         if self.oldest_first.front().is_some_and(|(oldest, _)| oldest == txid) {
             self.oldest_first.pop_front();
@@ -54,7 +54,7 @@ impl CommittedTransactions {
         self.oldest_first.len()
     }
 
-    /// Returns all outcomes in the order of their transactions, as a snapshot has them.
+    /// Returns all transactions sorted by id, as a snapshot stores them.
     pub(crate) fn sorted(&self) -> Vec<(TxId, Revision)> {
         let mut all = Vec::from_iter(self.oldest_first.iter().copied());
         all.sort_unstable();

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// A participant as all members know it.
 ///
-/// Invariant: `number` is not below `kind.first_number()`, and only a requirement or a linked
+/// Invariant: `number` is not below `kind.first_number()`, and only a required application or a linked
 /// participant can have the deadline 0. The stored form has no other way to state the kind.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "StoredParticipant")]
@@ -26,7 +26,7 @@ pub struct RegisteredParticipant {
     pub(crate) has_started: bool,
 }
 
-/// What a registered participant stands for.
+/// The kind of a registered participant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ParticipantKind {
     /// Code in the process of the member, which validates one change at a time.

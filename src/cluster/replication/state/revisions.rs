@@ -93,7 +93,7 @@ pub struct RevisionHandle {
 
 /// Collects earlier revisions, beginning with the newest.
 pub struct RevisionsBuilder {
-    /// The revision that was added last. After an unapplied one, it has only the node-local data.
+    /// The revision that was added last. After a diff was skipped, it has only the node-local data.
     newer: Running,
     recent: Vec<PastRevision>,
     recent_memory: usize,
@@ -288,7 +288,7 @@ impl EarlierRevisions {
     }
 
     /// Spills the newest revision, too, if another change of its size would not fit beside it.
-    /// Such a change can come from the log, where nobody can refuse it. Call `spill_oldest` first.
+    /// A committed entry can have that size, and cannot be refused. Call `spill_oldest` first.
     pub(crate) fn spill_newest(&mut self, running: &Running, schema: &Schema) {
         let Some((spill, newest)) = self.spill.as_ref().zip(self.recent.back()) else {
             return;

@@ -1,5 +1,5 @@
-//! The known validators of all members, and the applications that an operator has released
-//! (PROTOCOL L19, L21).
+//! The registered validators of all members, and those that an operator has released, so that they
+//! block no commit (PROTOCOL L19, L21).
 
 use super::{Member, State};
 use crate::replication::apply::{Applied, Effect, add_history_note, deduplicate};
@@ -36,9 +36,9 @@ pub enum ValidatorChange {
 pub struct ValidatorUpdate {
     /// A validator without options is withdrawn.
     pub(crate) registered: Vec<(String, Option<ValidatorOptions>)>,
-    /// The releases that the member has had before the log could hold them.
+    /// The applications that were released on this member before the log could record that.
     pub(crate) released: Vec<String>,
-    /// The releases that have ended. A later release of the same application stays.
+    /// The applications that are no longer released. A later release, with another `TxId`, stays.
     pub(crate) ended_releases: Vec<(String, TxId)>,
 }
 
@@ -49,7 +49,7 @@ impl Validators {
         self.0.get(&member).unwrap_or(&NONE)
     }
 
-    /// Returns whether a member has an application that can stop a change.
+    /// Returns whether a member has an application that can block a commit.
     pub(crate) fn can_release(&self, member: &Member, name: &str) -> bool {
         self.on_member(member.incarnation).registered.contains_key(name)
             || member.participants.iter().any(|participant| participant.name == name)

@@ -34,7 +34,7 @@ impl WebLoginChange {
     }
 }
 
-/// Applies a change. Only that of an operator gets a line in the history.
+/// Applies a change. Only an operator's change gets a line in the history.
 pub(in crate::replication) fn change_logins(
     state: &mut State,
     request: &RequestHeader,

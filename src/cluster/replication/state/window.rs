@@ -7,8 +7,8 @@ const CHUNK_ITEMS: usize = 64;
 
 type Chunk<T> = [OnceLock<T>; CHUNK_ITEMS];
 
-/// The newest items of a sequence. `apply` copies the state for each entry, and a persistent vector would
-/// then copy a chunk at each end. Here, the first version that appends to a chunk takes its free slot.
+/// A queue that is cheap to clone and then change, which `apply` does for each entry. Clones share their
+/// chunks, and the first clone that appends takes the free slot. A persistent vector would copy two chunks.
 ///
 /// Invariant: the slots from `start` to `start + len` are set, and `start` lies in the first chunk.
 #[derive(Clone)]

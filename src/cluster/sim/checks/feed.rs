@@ -15,7 +15,7 @@ pub(in crate::sim) struct EventLogs {
     members: BTreeMap<Incarnation, (FeedPosition, EventTime)>,
     /// The time of each line of the commit history.
     times: BTreeMap<u64, EventTime>,
-    /// Its events about shared data, as the first member has told them.
+    /// The events about shared data for each line, as the first member has reported them.
     shared: BTreeMap<u64, Vec<StreamEvent>>,
 }
 

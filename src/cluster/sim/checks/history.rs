@@ -421,7 +421,7 @@ impl History {
         if !changed.is_empty() {
             self.check_validated(position, decision, &changed, before)?;
         }
-        // Such a change writes earlier values again.
+        // A rollback writes earlier values again.
         if is_rollback {
             return Ok(());
         }

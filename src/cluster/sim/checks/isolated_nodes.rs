@@ -55,7 +55,7 @@ impl Node {
 }
 
 impl World {
-    /// Returns whether two nodes that run can reach each other: in some worlds, the configuration
+    /// Returns whether two nodes that run can reach each other: in some runs, the configuration
     /// of the nodes sets up the links between them.
     pub(in crate::sim) fn is_linked(&self, a: usize, b: usize) -> bool {
         let has_links = |n: usize| {
@@ -70,7 +70,7 @@ impl World {
         if self.profile.has_managed_links { RECONNECT_US } else { 0 }
     }
 
-    /// Checks that the leader handles the pending confirmed commit in time, and notes what the node
+    /// Checks that the leader handles the pending confirmed commit in time, and records what the node
     /// has applied.
     pub(in crate::sim) fn check_confirmed_in_time(
         &mut self,
@@ -106,7 +106,7 @@ impl World {
         Ok(())
     }
 
-    /// After a power failure, notes the lowest commit index that the disk may have.
+    /// After a power failure, records the lowest commit index that the disk may have.
     pub(in crate::sim) fn record_commit_floor(&mut self, n: usize) {
         let (time, node) = (self.time, &mut self.nodes[n]);
         let known = node.applied_at.iter().rev().find(|(at, _)| at + INDEX_LAG_US < time);

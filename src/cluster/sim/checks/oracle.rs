@@ -136,7 +136,7 @@ pub struct Counts {
     pub other_views: u64,
     /// Provisional changes.
     pub provisional: u64,
-    /// Terms in which a witness only passed its log on.
+    /// Terms in which a witness led only to replicate its log and hand over.
     pub witness_terms: u64,
     /// Separations by a change, which the members ended by falling back.
     pub separations: u64,

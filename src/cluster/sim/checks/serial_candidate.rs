@@ -31,7 +31,7 @@ pub(in crate::sim) struct Call {
     pub(in crate::sim) operation: Operation,
 }
 
-/// A reply that says what has happened.
+/// A reply with a definite outcome.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::sim) enum Reply {
     Ok,
@@ -115,7 +115,7 @@ pub(in crate::sim) struct SerialCandidate {
     explanations: BTreeSet<Explanation>,
     /// The requests that wait for their reply, by their number.
     open: BTreeMap<u64, Call>,
-    /// Those among them whose reply will never say what has happened.
+    /// The open requests whose outcome stays unknown.
     unknown: BTreeSet<u64>,
 }
 

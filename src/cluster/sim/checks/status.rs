@@ -13,7 +13,7 @@ const STUCK_US: u64 = 30_000 * MS;
 const WORKING_US: u64 = 50 * MS;
 
 impl World {
-    /// Runs until `end`, and checks the status if clients have waited in vain at the end of that time.
+    /// Runs until `end`, and checks the status if no request has succeeded in the last `STUCK_US`.
     pub(in crate::sim) fn run_with_status_check(&mut self, end: u64) -> Result<(), Violation> {
         let Some(start) = end.checked_sub(STUCK_US) else { return self.run_until(end) };
 
@@ -30,7 +30,7 @@ impl World {
         if is_stuck && !is_explained { self.check_alarms() } else { Ok(()) }
     }
 
-    /// Lets the thread of the leader compute for a long time, and then loop, which ends `Working`.
+    /// Lets the thread of the leader compute for a long time, and then hang, which ends `Working`.
     pub(in crate::sim) fn hang_leader(&mut self) -> Result<(), Violation> {
         let members = self.members();
         let leader =

@@ -20,7 +20,7 @@ impl World {
     ) -> Result<(), Violation> {
         for persist in &effects.persist {
             for entry in &persist.write.entries {
-                // If a crash takes a forced entry back, nobody has seen it, and its term is free.
+                // A crash can lose a forced entry before anybody sees it, so its term can be reused.
                 if !self.is_forced(n, entry) && !self.is_split_off(n) {
                     self.oracle.check_written(n, entry)?;
                 }

@@ -177,7 +177,7 @@ impl crate::agent::effects::Environment for Host<'_> {
         Ok(())
     }
 
-    /// Does nothing: the simulated links have no signs of life.
+    /// Does nothing: the simulated links have no keepalives.
     fn set_idle_peers(&mut self, _: BTreeSet<Incarnation>) {}
 
     fn set_peers(&mut self, members: MemberList) -> Result<(), Self::End> {

@@ -428,7 +428,7 @@ impl World {
         Ok(())
     }
 
-    /// Lets the disk crash during the next write, if this was planned. Returns how the node dies
+    /// Lets the disk crash during the next write, if this was planned. Returns how the node crashes
     /// then.
     pub(in crate::sim) fn arm_write_crash(&mut self, n: usize) -> Option<Crash> {
         let node = &self.nodes[n];
@@ -452,7 +452,7 @@ impl World {
         let node = &mut self.nodes[n];
         let Some(process) = &mut node.process else { return Ok(false) };
         if matches!(outcome, Err(LogError::NoSpace)) && Reserve::release(&node.disk).is_ok() {
-            // A card needs some of its reserve for the entry that takes its vote.
+            // A card needs some of its reserve for the entry that makes it a learner.
             let entry = if self.pair.is_on { RESERVE.bytes / 4 } else { 0 };
             process.agent.set_free_space(FreeSpace { entry, ..FreeSpace::NONE });
             outcome = process.log.flush();

@@ -123,7 +123,7 @@ pub(in crate::sim) struct Node {
     /// The content of the file with its provisional change.
     pub(in crate::sim) provisional: Vec<u8>,
     pub(in crate::sim) validator: crate::sim::scripted::validators::SimValidator,
-    /// The task that its agent has left for the next start.
+    /// What the next start must do, such as a takeover.
     pub(in crate::sim) next_start: Option<NextStart>,
     pub(in crate::sim) models: crate::sim::final_phase::upgrade::SimModels,
     pub(in crate::sim) card: crate::sim::pair::SimCard,
@@ -192,7 +192,7 @@ pub(in crate::sim) struct SimProcess {
     /// The members that have connected since the last check.
     pub(in crate::sim) new_peers: BTreeSet<Incarnation>,
     pub(in crate::sim) pending_commit: Option<SeenCommit>,
-    /// The last term in which it has decided requests.
+    /// The last term in which `check_witness` has checked it as the leader.
     pub(in crate::sim) checked_term: Term,
 }
 

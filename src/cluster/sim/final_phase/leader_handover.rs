@@ -15,7 +15,7 @@ const STUCK_US: u64 = 30_000 * MS;
 const STABLE_US: u64 = 2 * LEADER_PROVEN_MS * MS;
 const STEP_US: u64 = 2_000 * MS;
 
-/// The bits of the two entries, and of everything else.
+/// A backlog with all bits set: one for each of the two entries, and one for everything else.
 const ALL_FAILED: u8 = 0b111;
 
 /// The required application of one member.
@@ -60,7 +60,7 @@ impl Driver {
 }
 
 impl World {
-    /// Checks that the leadership comes to rest (V27), and that no voter would then do better (V28).
+    /// Checks that the handovers end (V27), and that no voter would then do better (V28).
     pub(in crate::sim) fn check_handovers_end(&mut self) -> Result<(), Violation> {
         if self.has_disaster() {
             return Ok(());

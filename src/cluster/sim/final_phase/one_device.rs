@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 
 const ROUNDS: usize = 8;
 
-/// The settings of these runs, and the requests of their managers.
+/// The settings of runs in which the cluster acts as one device, and the requests of their managers.
 #[derive(Default)]
 pub(in crate::sim) struct OneDevice {
     pub(in crate::sim) has_begun: bool,

@@ -25,7 +25,7 @@ type Manager = (usize, SessionKey);
 /// The managers, and the locks that they must have.
 struct ExpectedLocks {
     managers: Vec<Manager>,
-    /// The owner and the place of each lock. It has no place after its owner has deleted that.
+    /// The owner and the target of each lock. The target is `None` after the owner has deleted it.
     locks: BTreeMap<u32, (SessionKey, Option<EditTarget>)>,
 }
 
@@ -137,7 +137,7 @@ impl World {
         })
     }
 
-    /// Sets or removes a value. Some of the edits depend on the id or the content of the root, rightly or not.
+    /// Sets or removes a value. Some edits are conditional on a current or stale etag or digest of the root.
     fn write_target(
         &mut self,
         expected: &mut ExpectedLocks,

@@ -121,7 +121,7 @@ impl World {
         self.network.quality.end_losses();
         self.run_until(self.time + COPY_RETRY_MS * MS + propagation_us(members))?;
 
-        // The writer was only taken for dead, and goes on.
+        // Another node wrongly assumes that the writer is dead. The writer continues.
         self.end_adopted(restarted, members)?;
         let request = ShareRequest::Push(APPLICATION.into(), vec![ROUNDS]);
         self.request_sharing(writer, request, Some(RequestPurpose::Push(ROUNDS)));

@@ -31,7 +31,7 @@ const REBOOT_US: u64 = 1_500 * MS;
 /// The models of one node.
 #[derive(Default)]
 pub(in crate::sim) struct SimModels {
-    /// True if its files have the new ones.
+    /// True if the new models are installed on it.
     pub(in crate::sim) is_upgraded: bool,
     record: Option<ModelSwitchRecord>,
     /// True if the operator has accepted a loss.
@@ -143,7 +143,7 @@ impl World {
         Some(Conversion { source_digest: last.running.digest(last.models(schema)), data: None })
     }
 
-    /// Stores the note of a node. If it has ordered a switch, checks that all members have the models, and
+    /// Stores the switch record of a node. If it ordered the switch, checks that all have the models, and
     /// that nothing is lost (S33).
     pub(in crate::sim) fn store_switch_record(
         &mut self,
@@ -211,7 +211,7 @@ impl World {
         KeptAcrossSwitch { arming, ..KeptAcrossSwitch::default() }
     }
 
-    /// Returns whether two running nodes serve the same models. If not, the one that must yield learns of that.
+    /// Returns whether two running nodes serve the same models. If not, each learns the models of the other.
     pub(in crate::sim) fn compare_models(&mut self, a: usize, b: usize) -> bool {
         let is_same = self.schema_of(a).schema_id == self.schema_of(b).schema_id;
         let is_switching = self.nodes[a].models.is_switching || self.nodes[b].models.is_switching;
@@ -240,7 +240,7 @@ impl World {
             self.reboot(n, true, REBOOT_US)?;
             self.await_models(&[n], false)?;
         }
-        // The first member is away to go back, while the last one comes with the new models.
+        // The first member is down for a downgrade, while the last one starts with the new models.
         self.reboot(first, false, 3 * REBOOT_US)?;
         self.reboot(last, true, REBOOT_US)?;
         self.await_models(&members, false)?;

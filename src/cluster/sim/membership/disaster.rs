@@ -33,7 +33,7 @@ pub(in crate::sim) struct NewLineage {
 }
 
 impl World {
-    /// Returns whether this run ends in this way.
+    /// Returns whether this run ends with the loss of members and a takeover.
     pub(in crate::sim) fn has_disaster(&self) -> bool {
         self.seed % 13 == 12
             && self.founders > 1

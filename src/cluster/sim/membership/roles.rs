@@ -1,7 +1,7 @@
 //! Witnesses, learners and maintenance (PROTOCOL W1, W5, L14).
 //!
-//! In some runs, the first node has the setting `leads = false`, and operators change roles and switch
-//! read-only. In the end, the leader is lost with its disk when only the witness has its last entry.
+//! In some runs, the first node has the setting `leads = false`, and operators change roles and turn
+//! read-only mode on and off. At the end, the leader is destroyed while only the witness has its last entry.
 
 use crate::sim::checks::oracle::{Violation, ensure};
 use crate::sim::environment::node::{Crash, Node};
@@ -15,7 +15,7 @@ use quorate_model::request::operations::ClusterRequest;
 /// The node with the setting `leads = false`.
 const WITNESS: usize = 0;
 
-/// Returns whether the run with this seed has roles.
+/// Returns whether the run with this seed has a witness. Such a run also has learners and maintenance.
 pub(in crate::sim) fn has_witness(seed: u64) -> bool {
     seed % 23 == 22
 }
@@ -25,7 +25,7 @@ impl World {
         self.profile.has_witness && n == WITNESS
     }
 
-    /// Returns a random request of an operator.
+    /// Returns a random request that sets read-only mode, or makes a member a learner or a voter.
     pub(in crate::sim) fn random_role_request(&mut self) -> ClusterRequest {
         let (n, is_on) = (self.rng.index_below(self.nodes.len()), self.rng.below(3) == 0);
         match self.rng.below(3) {
@@ -36,7 +36,7 @@ impl World {
         }
     }
 
-    /// Lets an operator switch read-only off, and give the learners their votes back.
+    /// Lets an operator promote one learner to a voter, or else turn read-only mode off.
     pub(in crate::sim) fn end_maintenance(&mut self) {
         let state = self.oracle.history.last_state();
         let request = match state.members.iter().find(|member| member.role.stays_learner) {
@@ -53,7 +53,7 @@ impl World {
         }
     }
 
-    /// Checks that a witness does not begin to decide requests while another voter may lead (S27).
+    /// Checks that an elected witness evaluates no changes if it can hand over to another voter (S27).
     pub(in crate::sim) fn check_witness(&mut self, n: usize) -> Result<(), Violation> {
         let (is_witness, incarnation) = (self.is_witness(n), self.nodes[n].incarnation);
         let Some(process) = self.nodes[n].process.as_mut().filter(|_| is_witness) else {
@@ -75,7 +75,7 @@ impl World {
     }
 
     /// Destroys the leader and its disk after a change that no other voter than the witness may have,
-    /// and lets an operator remove it. The others must go on (V9).
+    /// and lets an operator remove it. The others must elect a new leader (V9).
     pub(in crate::sim) fn destroy_leader(&mut self) -> Result<(), Violation> {
         (self.phase, self.profile.refusal_rate) = (WorldPhase::Probe, 0);
         let (members, leader) =

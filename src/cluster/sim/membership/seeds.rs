@@ -46,7 +46,7 @@ impl World {
 
     /// Returns settings in which all nodes differ.
     pub(in crate::sim) fn distinct_settings(&self, n: usize) -> CommonSettings {
-        // A member states its memory together with its settings.
+        // The small member needs settings, because it reports its memory together with them.
         let has_settings = self.has_seeds() || self.device.small_member == Some(n);
         has_settings.then(|| ("number".to_owned(), n.to_string())).into_iter().collect()
     }

@@ -24,7 +24,7 @@ const TIMEOUT_S: u32 = 2;
 pub(in crate::sim) struct LinkValue(Option<String>);
 
 impl World {
-    /// Returns whether this run ends with such a change.
+    /// Returns whether this run ends with a change that separates the members.
     pub(in crate::sim) fn has_separation(&self) -> bool {
         self.profile.has_managed_links
             && !self.profile.has_views
@@ -45,7 +45,7 @@ impl World {
         participants.any(|it| it.configuration().is_some_and(|tree| self.cuts_links(tree)))
     }
 
-    /// Takes the links of a node down after a change, if it says so. Checks that the node does not
+    /// Takes the links of a node down if a change alters their value. Checks that the node does not
     /// fall back too early, and that only the log ends its fallback (S28).
     pub(in crate::sim) fn update_links(
         &mut self,

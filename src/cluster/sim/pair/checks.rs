@@ -7,7 +7,7 @@ use crate::sim::checks::oracle::{Violation, ensure};
 use crate::sim::world::{MS, World, WorldPhase};
 use quorate_model::base::ids::Term;
 
-/// The part of a card in its pair, as it was last seen.
+/// The status of a card in its pair, as it was last seen.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(super) struct CardStatus {
     pub(super) voters: usize,
@@ -45,7 +45,7 @@ impl World {
         }
         self.fault_at_commit(n);
 
-        // An armed card is checked like one that is alone, because one crash would make it so.
+        // An armed card is checked like the only voter, because one crash would make it so.
         let status = self.nodes[n].card.status;
         if self.has_lying_fence() {
             Ok(())
@@ -132,7 +132,7 @@ impl World {
         }
     }
 
-    /// Sometimes crashes either card during its next effects, because a vote is moving.
+    /// Sometimes crashes either card during its next effects, because its role is changing.
     pub(super) fn crash_at_step(&mut self) {
         let may_crash = self.pair.crashes_at_steps && self.phase == WorldPhase::Faults;
         if may_crash && self.rng.below(12) == 0 {

@@ -12,7 +12,7 @@ use quorate_model::api::hook::{
 use quorate_model::base::time::Timestamp;
 use quorate_model::request::operations::ClusterRequest;
 
-/// The connection of a driver. No other application gets that far.
+/// The connection of a driver. No other application reaches such a high id.
 pub(in crate::sim) const DRIVER: ParticipantId =
     ParticipantId(ParticipantId::FIRST_CONNECTION.0 + 1_000_000);
 

@@ -28,7 +28,7 @@ pub(in crate::sim) struct FenceReset {
     is_sent: bool,
 }
 
-/// The course of one run, in microseconds from its beginning.
+/// The timing of one run of a fence, in microseconds from its beginning.
 #[derive(Debug)]
 struct FenceTiming {
     reset_us: Option<u64>,
@@ -92,7 +92,7 @@ impl World {
             return timing(None, soon, true);
         }
         if !self.rules.hold(Rule::FenceResets) {
-            // The signal passes on when its card is dead.
+            // The mastership signal moves to this card if the card that has it is down.
             if self.nodes[self.pair.master].process.is_none() {
                 self.pair.master = n;
             }

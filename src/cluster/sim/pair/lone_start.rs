@@ -123,7 +123,7 @@ impl World {
         Ok(())
     }
 
-    /// The caller names the cards, because one that takes over is no longer among the members.
+    /// Checks that none of these cards takes over. `members` would omit a card that has done so.
     fn check_no_takeover(&self, cards: &[usize], why: &str) -> Result<(), Violation> {
         let taker = cards.iter().find(|n| self.nodes[**n].next_start.is_some());
         ensure("S55", taker.is_none(), || format!("{taker:?} takes over by itself, but {why}"))

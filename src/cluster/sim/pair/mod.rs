@@ -45,7 +45,7 @@ pub(super) struct SimPair {
     has_absence_check: bool,
     /// True if fences fail, hang and answer late while faults happen.
     has_bad_fences: bool,
-    /// True if cards often crash while a vote moves.
+    /// True if cards often crash while their roles change.
     crashes_at_steps: bool,
     /// True while nothing happens that would justify a fence.
     forbids_fence: bool,
@@ -53,7 +53,7 @@ pub(super) struct SimPair {
     busy_until: u64,
     /// The card that has the signal of mastership.
     master: usize,
-    /// Exists while fences lie: the card whose history the operator will give up.
+    /// The card whose history the operator will discard. It is set while fences falsely report success.
     loser: Option<usize>,
 }
 
@@ -82,7 +82,7 @@ impl SimCard {
 pub(super) enum PairEvent {
     /// A fault that other runs do not have.
     Fault,
-    /// A process that was asked to end looks whether it may.
+    /// A process that was asked to end checks whether it may do so now.
     Stopping {
         node: usize,
         process: u64,

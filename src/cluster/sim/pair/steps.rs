@@ -1,4 +1,4 @@
-//! Single events in the life of an armed pair, each with the outcome that it must have.
+//! Single events that happen to an armed pair, each with the outcome that it must have.
 
 use super::fence::FENCE_US;
 use crate::agent::event::SessionEvent;
@@ -15,7 +15,7 @@ use quorate_model::request::operations::ClusterRequest;
 
 /// The time from a crash until the survivor decides requests.
 const FAILOVER_US: u64 = 1_500 * MS + FENCE_US;
-/// The time in which a card that stops gives up its vote.
+/// The time in which a card that stops becomes a learner.
 const STOP_US: u64 = 300 * MS;
 /// The time that a new node gives each of its requests.
 const JOIN_STEP_US: u64 = 500 * MS;
@@ -120,7 +120,7 @@ impl World {
         self.await_armed()
     }
 
-    /// Lets an empty seed ask the leader to admit it (G2). Returns whether it gets one.
+    /// Lets an empty seed ask the leader to admit it (G2). Returns whether it was admitted.
     fn try_to_join(&mut self, name: &str) -> Result<bool, Violation> {
         let n = self.nodes.len();
         for _ in 0..JOIN_ATTEMPTS {

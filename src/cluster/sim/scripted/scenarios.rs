@@ -20,7 +20,7 @@ use crate::storage::simulated_disk::Unsynced;
 use quorate_model::datastore::layout::DataClass;
 use quorate_model::request::operations::{ClusterRequest, ViewScope};
 
-/// The place that the clients write.
+/// The leaf that the clients write.
 pub(in crate::sim) const TARGET: EditTarget = EditTarget::Leaf(0);
 /// The client for which a script waits.
 const FOREGROUND_CLIENT: usize = 0;
@@ -36,7 +36,7 @@ pub(in crate::sim) const EXCHANGE_US: u64 = 2 * KEEPALIVE_MS * MS;
 #[derive(Debug, Clone, Copy)]
 pub(in crate::sim) struct Scenario {
     pub(in crate::sim) rule: Rule,
-    /// Two nodes are the cards of a pair.
+    /// The number of nodes. If it is two, they are the cards of a pair.
     pub(in crate::sim) nodes: usize,
     /// Runs the script. Its argument is the first leader.
     script: fn(&mut World, usize) -> Result<(), Violation>,
@@ -264,7 +264,7 @@ impl World {
         self.run_until(self.time.max(pause_end))
     }
 
-    /// Gives leaders a reason to refuse edits that a script can take away again.
+    /// Turns read-only mode on, so that leaders refuse edits until the script turns it off.
     fn set_read_only(&mut self, n: usize) -> Result<(), Violation> {
         self.run_action(n, Action::Admin(ClusterRequest::SetReadOnly { is_on: true }))
     }

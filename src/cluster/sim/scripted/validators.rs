@@ -22,7 +22,7 @@ pub(in crate::sim) const FIRST_VALIDATOR: ParticipantId =
     ParticipantId(ParticipantId::FIRST_CONNECTION.0 + 2_000_000);
 const NAME: &str = "guard";
 const DEADLINE_MS: u64 = 800;
-/// The steps of one run, each with a change. Together they take less time than ends a release.
+/// The steps of one run, each with a change. They end before the release of a validator expires.
 const STEPS: usize = 40;
 
 /// The validator of one node.
@@ -59,7 +59,7 @@ impl SimValidator {
 }
 
 impl World {
-    /// Makes a change after each random event in the life of the validator.
+    /// Makes a change after each random start, stop, hang or release of the validator.
     pub(in crate::sim) fn lose_validators(&mut self, leader: usize) -> Result<(), Violation> {
         self.run_action(leader, Action::FinishUpgrade)?;
         let amends = self.seed % 2 == 1;

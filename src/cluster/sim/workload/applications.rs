@@ -1,4 +1,4 @@
-//! Simulated applications. They come, go, hang and die between any two messages, and check that they
+//! Simulated applications. They connect, hang and die between any two messages, and check that they
 //! have accepted what is committed (S22).
 
 use super::overtaking::LONE_NODE;
@@ -77,7 +77,7 @@ pub(in crate::sim) enum ApplicationEvent {
     Connects(usize),
     Dies(ParticipantId),
     Answers(ParticipantId, CallId, HookAnswer),
-    /// It looks whether its edit has an outcome.
+    /// It checks whether its edit has an outcome.
     PollsEdit(ParticipantId),
 }
 

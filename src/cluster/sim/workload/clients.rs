@@ -263,7 +263,7 @@ impl World {
         again.map_or(Ok(()), |action| self.echo(action))
     }
 
-    /// Returns the name of an edit, if clients name their edits. A repeated edit keeps its name and
+    /// Returns the idempotency key of an edit, if clients use keys. A retried edit keeps its key and
     /// states its age.
     fn key_for(&mut self, c: usize, action: &Action, value: &str) -> Option<IdempotencyKey> {
         let came = self.nodes[self.clients[c].node].clock.now(self.time).monotonic;

@@ -36,7 +36,7 @@ const NAMES: [&str; 3] = ["a", "b", "c"];
 /// A request about node-local data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::sim) enum ViewAction {
-    /// Edits `d` with this XML. With a number, it also writes the shared place with this number.
+    /// Edits `d` with this XML. With a number, it also writes the shared edit target with this number.
     Edit(ViewScope, String, Option<usize>),
     /// Writes a new host name to the candidate.
     Stage,

@@ -14,7 +14,7 @@ use crate::sim::world::{MS, World, WorldPhase};
 use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, ProposedChange};
 use quorate_model::base::ids::Revision;
 
-/// The time after which an application looks again whether its edit has an outcome.
+/// The interval at which an application checks whether its edit has an outcome.
 const POLL_US: u64 = 5 * MS;
 /// The application that every node has.
 pub(in crate::sim) const COMMON_APP: usize = 1;

@@ -40,7 +40,7 @@ pub(in crate::sim) enum Action {
     FinishUpgrade,
     /// Removes a member.
     RemoveMember(String),
-    /// Sets a role, or switches read-only. Or lets a member fall back, or take over.
+    /// Sends any other request of an operator, such as a change of role or a takeover.
     Admin(ClusterRequest),
     View(ViewAction),
     KillSession,
@@ -57,7 +57,7 @@ impl World {
         self.founders > 1 && c < self.founders
     }
 
-    /// Returns whether this watcher opens a session for each read. In between, its node can give
+    /// Returns whether this reader opens a session for each read. In between, its node can give
     /// receipts.
     pub(in crate::sim) fn is_brief_reader(&self, c: usize) -> bool {
         self.is_reader(c) && self.seed % 3 == 1
@@ -72,7 +72,7 @@ impl World {
         use Datastore::{Candidate, Running};
         let mut target = || {
             let spots = self.profile.target_count;
-            // If there are only a few places, use both leafs and list entries.
+            // If there are only a few targets, use both leafs and list entries.
             let number = (TARGETS - spots) / 2 + self.rng.index_below(spots);
             self.model.target_at(number)
         };

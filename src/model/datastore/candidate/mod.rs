@@ -148,8 +148,8 @@ impl Candidate {
         Ok(())
     }
 
-    /// Takes back what the edits have written and `pruned_tree` lacks, because its `when` has become false
-    /// (RFC 7950, 8.3.2). The data of the base stay, so that a later edit can make their `when` true again.
+    /// Reverts the edited nodes that `pruned_tree` lacks because their `when` has become false (RFC
+    /// 7950, 8.3.2). The data of the base stay, so that a later edit can make their `when` true again.
     ///
     /// # Errors
     /// `steps` are used up.
@@ -235,8 +235,8 @@ impl Candidate {
         *self = Self::new(revision, running);
     }
 
-    /// Makes the candidate idle if its edits have changed nothing in the end. The commit needs the
-    /// same digests, so they cost nothing extra.
+    /// Resets the tree to the base if the edits have no net effect. The commit needs the same
+    /// digests, so they cost nothing extra.
     pub fn drop_noop_edits(&mut self, schema: &Schema) {
         if !self.footprint.is_empty() && self.tree.digest(schema) == self.base.digest(schema) {
             let footprint = std::mem::take(&mut self.footprint);

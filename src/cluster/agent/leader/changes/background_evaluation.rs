@@ -144,7 +144,7 @@ impl LeaderRole {
         }
     }
 
-    /// Stops the changes of a session that has ended. Returns their transaction ids.
+    /// Cancels the evaluations of an ended session's changes. Returns their transaction ids.
     pub(in crate::agent::leader) fn cancel_evaluations_of(
         &mut self,
         ctx: &mut AgentContext,

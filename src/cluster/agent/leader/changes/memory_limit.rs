@@ -43,7 +43,7 @@ pub(in crate::agent::leader) fn check_memory(
     Err(ProposalError::NoMemory { member: before.name_of(member).to_owned(), bytes_max })
 }
 
-/// Returns whether only the data for access grow, and fit into their reserve. `after` is measured.
+/// Returns whether only login and NACM data grow, and fit into their reserve. `after` is measured.
 fn fits_access_reserve(schema: &Schema, before: &State, after: &State, bytes_max: usize) -> bool {
     let other_bytes = bytes_without_access(schema, &after.running);
 

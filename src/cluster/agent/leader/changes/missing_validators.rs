@@ -17,10 +17,10 @@ use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::KeyPath;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The names of the validators that stop a change, each with its deadline in milliseconds.
+/// The names of the validators that block a commit, each with its deadline in milliseconds.
 pub(in crate::agent::leader) type MissingValidators = BTreeMap<String, u64>;
 
-/// Returns the known validators that must see a change, except those for which `has_validated` is true.
+/// Returns the registered validators that must see a change, except those for which `has_seen` is true.
 pub(in crate::agent::leader) fn missing_validators(
     ctx: &AgentContext,
     request: &LeaderRequest,
@@ -48,8 +48,8 @@ pub(in crate::agent::leader) fn missing_validators(
         .collect()
 }
 
-/// Returns the names of the validators that a change has passed: advisory and released ones, and those
-/// from which it is exempt.
+/// Returns the names of the validators that a change has bypassed: advisory and released ones, and
+/// those from which it is exempt.
 pub(in crate::agent::leader) fn unchecked_validators<'a>(
     ctx: &'a AgentContext,
     head: &'a State,

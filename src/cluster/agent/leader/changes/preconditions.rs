@@ -47,7 +47,7 @@ pub(in crate::agent::leader) fn check_conditions(
     check_contents(&ctx.schema, &head.running.view(member), &request.conditions.contents)
 }
 
-/// Checks that a change leaves the partial locks of others alone. A `<validate>` changes nothing.
+/// Checks that a change violates no other session's partial lock. A `<validate>` changes nothing.
 pub(in crate::agent::leader) fn check_partial_locks(
     ctx: &AgentContext,
     request: &LeaderRequest,
@@ -77,7 +77,7 @@ pub(in crate::agent::leader) fn has_space_for(
     ends || request.test_only || ctx.peers.has_quorum_space(ctx, is_enough)
 }
 
-/// Checks that ok is a true answer to a change without an effect.
+/// Checks that a change without an effect may be answered with ok.
 pub(in crate::agent::leader) fn check_unchanged(
     ctx: &AgentContext,
     head: &State,

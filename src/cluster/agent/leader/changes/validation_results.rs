@@ -42,7 +42,7 @@ impl LeaderRole {
         }
     }
 
-    /// Begins the validations again that wait for a member whose connection is new or lost.
+    /// Restarts the validations that wait for a member whose connection is new or lost.
     pub(in crate::agent) fn restart_validations_for(
         &mut self,
         ctx: &mut AgentContext,
@@ -108,7 +108,7 @@ impl LeaderRole {
         }
     }
 
-    /// Closes a slot if its change needs a validator that has not seen it. Returns whether it has.
+    /// Defers the change in a slot if a validator that it needs has not seen it. Returns true if it did so.
     fn defer_for_missing_validators(
         &mut self,
         ctx: &mut AgentContext,

@@ -1,4 +1,4 @@
-//! Lets a change wait for a validator that is away, and then refuses it (PROTOCOL L19).
+//! Lets a change wait for an absent validator, and then refuses it (PROTOCOL L19).
 
 use crate::agent::context::AgentContext;
 use crate::agent::errors;
@@ -13,7 +13,7 @@ use quorate_model::base::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The validators that changes have missed in this term, and the changes that wait for them.
+/// The validators that were found absent in this term, and the changes that wait for them.
 #[derive(Default)]
 pub(in crate::agent::leader) struct ValidatorWaits {
     /// The end of the wait for each validator. After it, changes are refused at once.
@@ -104,7 +104,7 @@ impl LeaderRole {
             deadlines.remove(&name);
             self.retry_waiting_changes(ctx);
         } else {
-            // A change has just waited for its whole deadline.
+            // The validator has just missed its deadline, so later changes do not wait for it.
             deadlines.insert(name, ctx.now.monotonic);
         }
     }

@@ -16,7 +16,7 @@ const CHECK_INTERVAL_MS: u64 = 3 * KEEPALIVE_MS;
 pub(in crate::agent::leader) struct Handover {
     /// `None` while the required applications of this leader follow the configuration.
     search: Option<SuccessorSearch>,
-    /// The time from which it may begin the next transfer of leadership.
+    /// The earliest time for the next transfer of leadership.
     next_handover: Timestamp,
 }
 
@@ -30,8 +30,8 @@ struct SuccessorSearch {
 }
 
 impl Handover {
-    /// Transfers leadership if that can help. Unlike a slow leader, this one never steps down: without a
-    /// successor, its device is still the best one.
+    /// Transfers leadership if another voter would do better. Without such a voter, this node remains
+    /// the leader, unlike an overloaded one, because its applications are still the most up to date.
     pub(in crate::agent::leader) fn poll(&mut self, ctx: &mut AgentContext) {
         let (own_id, now, term) = (ctx.parameters.incarnation, ctx.now.monotonic, ctx.node.term());
         let Some((application, _)) = ctx.peers.applications.stuck_applications(own_id).next()
@@ -89,7 +89,7 @@ impl SuccessorSearch {
         let has_better_voter = ctx.node.best_voter_where(is_better).is_some();
         self.better_voter_since = has_better_voter.then(|| self.better_voter_since.unwrap_or(now));
 
-        // A restart, or a change that the other member has yet to answer, makes a short difference.
+        // A restart or an unanswered change can make a voter look better for a moment.
         let is_lasting =
             self.better_voter_since.is_some_and(|since| now.ms_since(since) >= FEWER_UNAPPLIED_MS)
                 && ctx.rules.hold(Rule::LesserLackLeads);

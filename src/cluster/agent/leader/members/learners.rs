@@ -45,7 +45,7 @@ impl LeaderRole {
             conf.learners.contains(member)
                 || conf.contains(*member) && !ctx.rules.hold(Rule::VotersStay)
         };
-        // The card of a pair may stay away for as long as it takes (P5).
+        // The card of a pair is never removed, however long it is disconnected (P5).
         let seeds = &ctx.parameters.seeds;
         let timeout_ms = seeds.learner_timeout_ms.filter(|_| !seeds.is_pair());
         if let Some(silent) = timeout_ms
@@ -95,7 +95,7 @@ fn is_ready_to_vote(ctx: &AgentContext, learner: Incarnation) -> bool {
     let member = ctx.head.state().and_then(|head| head.member(learner));
     let matched = ctx.node.matched(learner).map_or(0, |matched| matched.0);
 
-    // In a pair, each commit needs this card from then on, and a long silence resets it.
+    // In a pair, each commit needs this card from then on, and a card that stalls is fenced.
     let applied = ctx.peers.applied_by(learner).0;
     let is_busy = ctx.parameters.seeds.is_pair()
         && applied.saturating_add(CAUGHT_UP_ENTRIES) <= ctx.applied.0;
@@ -110,7 +110,7 @@ fn is_ready_to_vote(ctx: &AgentContext, learner: Incarnation) -> bool {
         && matched >= ctx.node.log_tail(CAUGHT_UP_BYTES).0
 }
 
-/// Proposes the removal at once or not at all, because the member may come back.
+/// Proposes the removal of a silent member. A failure is not queued, because the member may reconnect.
 pub(in crate::agent::leader) fn remove_silent(ctx: &mut AgentContext, incarnation: Incarnation) {
     let change =
         |context| MembershipChange::Simple { role: RoleChange::Removed(incarnation), context };

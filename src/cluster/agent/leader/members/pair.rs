@@ -14,7 +14,7 @@ use quorate_model::base::time::Timestamp;
 use quorate_model::request::error::RequestError;
 use smol_str::SmolStr;
 
-/// The last `Paired` of this term.
+/// The last `Paired` entry that was proposed in this term. It arms both cards for fencing.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::agent::leader) struct ProposedArming {
     boots: [(Incarnation, Boot); 2],
@@ -23,7 +23,7 @@ pub(in crate::agent::leader) struct ProposedArming {
 }
 
 impl LeaderRole {
-    /// Takes the vote of a partner that gives it up, or arms both cards.
+    /// Demotes the partner to a learner if it asks for that. Otherwise arms both cards for fencing.
     pub(in crate::agent::leader) fn poll_partner(&mut self, ctx: &mut AgentContext) {
         propose_partner_down(ctx);
         let Some(partner) = ctx.pair.partner() else { return };
@@ -40,7 +40,7 @@ impl LeaderRole {
         }
     }
 
-    /// Proposes `Paired`. Both vote, so the entry follows all that one card has committed alone.
+    /// Proposes `Paired`. Both cards are voters, so its commit proves that both have all earlier entries.
     fn arm_both(&mut self, ctx: &mut AgentContext, partner: Incarnation) {
         let Some(card) = ctx.pair.partner_state(ctx, &ctx.peers) else { return };
         let should_arm = ctx.parameters.seeds.is_pair() && !ctx.switchover.is_decided();

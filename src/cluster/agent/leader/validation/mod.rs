@@ -81,7 +81,7 @@ struct Slot {
 #[derive(Default)]
 pub(super) struct Participation {
     pub(super) validated: BTreeSet<String>,
-    /// These were asked for amendments.
+    /// The applications that were asked for amendments.
     amended: BTreeSet<String>,
 }
 
@@ -259,7 +259,7 @@ impl Validations {
         slot
     }
 
-    /// Returns a slot as `slot` does, for a change.
+    /// Returns a slot that must be open, for modification.
     #[track_caller]
     fn slot_mut(&mut self, number: u64) -> &mut Slot {
         let Some(slot) = self.slots.get_mut(&number) else {

@@ -104,7 +104,7 @@ impl Validations {
         assert!(end.is_none(), "a stacked vote ends after the one below it");
     }
 
-    /// Returns the position of a change, which must not pass the requests that wait for its validators.
+    /// Returns the position of a change, which must not overtake the requests that wait for its validators.
     fn fair_position(
         &self,
         ctx: &AgentContext,
@@ -176,7 +176,7 @@ impl Validations {
         is_same.then_some(stacked)
     }
 
-    /// Returns whether the turn of a request has come. The queue contains only the blocked requests
+    /// Returns whether a blocked request may go on. The queue contains only the blocked requests
     /// before it.
     pub(in crate::agent::leader) fn may_resume(
         &self,

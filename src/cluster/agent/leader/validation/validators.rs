@@ -144,7 +144,7 @@ impl Validations {
     }
 
     /// Lets validations wait a moment for a member with applications whose connection was lost.
-    /// Otherwise changes would pass them while the member only reconnects (PROTOCOL M7).
+    /// Otherwise changes would bypass them while the member only reconnects (PROTOCOL M7).
     pub(in crate::agent::leader) fn expect_reconnect(
         &mut self,
         ctx: &AgentContext,

@@ -137,7 +137,7 @@ impl Validations {
         number: u64,
     ) -> Option<ValidationEnd> {
         let slot = self.slot(number);
-        // An amendment can concern further validators. Their open validations must give way.
+        // An amendment can concern further validators. Their open validations are restarted.
         let validators = Arc::new(self.validators(ctx, &slot.evaluated.difference.paths));
         let overlapping = self.slot_numbers(|other| !other.validators.is_disjoint(&validators));
         for other_slot in overlapping.into_iter().rev().filter(|other_slot| *other_slot != number) {
@@ -397,7 +397,7 @@ impl Validations {
 
     /// With `fully-synchronous`, a missing verdict counts as a refusal. Otherwise the change goes
     /// on if a majority of Raft's voters has accepted or was not asked (PROTOCOL F17). But it does
-    /// not pass the required application of a member that is alive, and only late (M7).
+    /// not bypass the required application of a live member that is merely late (M7).
     pub(in crate::agent::leader) fn on_slot_timeout(
         &mut self,
         ctx: &mut AgentContext,

@@ -26,7 +26,7 @@ struct ActiveOnlyApplication {
     connection: Option<ParticipantId>,
     deadline_ms: u64,
     stage: Stage,
-    /// The time by which the hooks of a second cluster should have returned.
+    /// When to repeat the activation, because a second cluster's hooks should have returned by then.
     repeat_at: Option<Timestamp>,
 }
 
@@ -208,7 +208,7 @@ impl MemberRole {
         self.active_only.instances.values().any(|it| it.stage == Stage::Deactivating)
     }
 
-    /// Returns whether an application is active only. Until it has attached here, the other members know that.
+    /// Returns whether an application is active-only. Until it attaches here, the peers report that.
     pub(in crate::agent::member) fn is_active_only(
         &self,
         ctx: &AgentContext,

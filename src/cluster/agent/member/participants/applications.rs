@@ -1,7 +1,7 @@
 //! The applications of this member that validate changes or are required (PROTOCOL M7).
 //!
 //! The log contains their registrations. Only this member knows which of them are present, and it
-//! answers for those that are away. So an application that restarts in a loop writes no log entry.
+//! answers for the absent ones. So an application that restarts in a loop writes no log entry.
 
 use crate::agent::context::AgentContext;
 use crate::agent::member::MemberRole;
@@ -47,7 +47,7 @@ pub(in crate::agent::member) struct Application {
     awaited_since: Option<Timestamp>,
     /// True if a validation has waited for it until the deadline, so that it counts as absent.
     has_wait_expired: bool,
-    /// The time since which it takes part, until it has answered a change (PROTOCOL L21).
+    /// When it began to validate. `None` once it has answered a change, which proves that it works (L21).
     pub(in crate::agent::member) on_probation_since: Option<Timestamp>,
 }
 
@@ -60,7 +60,7 @@ pub(in crate::agent::member) enum ApplicationStatus {
     /// It has missed the deadline of its oldest call.
     TimedOut,
     Disconnected,
-    /// It is active only, and has not received the full configuration since its member became active.
+    /// It is active-only, and has not received the full configuration since its member became active.
     Standby,
     /// It runs, but with other models than those that changes are validated with (PROTOCOL K6).
     OtherModels,
@@ -103,7 +103,7 @@ impl Application {
         }
     }
 
-    /// Returns the timeout of its oldest call. While it applies a change, that is nearly all the time
+    /// Returns the timeout of its oldest call. While it applies a change, it gets nearly all the time
     /// that the leader grants. There must be a limit, or a hook that hangs would block all changes.
     fn call_timeout_ms(&self) -> u64 {
         let deadline_ms = self.registration.deadline_ms;

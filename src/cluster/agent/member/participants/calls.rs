@@ -125,8 +125,8 @@ impl MemberRole {
         false
     }
 
-    /// Returns false if a validator is about to join. A linked one is starting, or the log will
-    /// soon say so. An application waits for the end of earlier validations.
+    /// Returns false if a validator is about to join. A linked validator is still starting, or a
+    /// joining application waits for the end of earlier validations.
     fn may_begin(&self, ctx: &AgentContext, validation: &Validation) -> bool {
         let participants = &self.participants;
         let is_joining = |validator: &u32| match participants.applications.attached.get(validator) {
@@ -170,7 +170,7 @@ impl MemberRole {
         !self.refuse_for_missing(ctx, slot)
     }
 
-    /// Refuses a change if it needs a required application that is away, and returns true then. The
+    /// Refuses a change if it needs a required application that is absent, and returns true then. The
     /// initial configuration and startup, which have no session, need none.
     fn refuse_for_missing(&mut self, ctx: &mut AgentContext, slot: SlotId) -> bool {
         let participants = &self.participants;
@@ -214,7 +214,7 @@ impl MemberRole {
         false
     }
 
-    /// Calls a participant. Returns false if it is away.
+    /// Calls a participant. Returns false if it is absent or skipped.
     fn call_validator(
         &mut self,
         ctx: &mut AgentContext,
@@ -372,7 +372,7 @@ impl MemberRole {
         }
     }
 
-    /// Releases a validation and sends its verdict. The leader must repeat the requests stacked on it.
+    /// Aborts a validation and sends its verdict. The leader must repeat the requests stacked on it.
     fn finish_validation(&mut self, ctx: &mut AgentContext, slot: SlotId, verdict: Verdict) {
         let mut verdict = Some(verdict);
         for it in self.abort_validation(ctx, slot).iter().rev() {

@@ -103,7 +103,7 @@ pub(super) struct Validation {
     pub(super) open_call: Option<OpenCall>,
     /// The calls of `Prepare`, including an unanswered one.
     pub(super) prepare_calls: Vec<(ParticipantId, CallId)>,
-    /// The time at which a prepared change is released if no decision arrives.
+    /// The time at which a prepared change is aborted if no decision arrives.
     pub(super) lease_end: Timestamp,
 }
 
@@ -302,7 +302,7 @@ impl Participants {
     }
 
     /// Returns the unanswered call of `Validate` to an application or into a pipeline. If its
-    /// change is released, this call must be aborted, because it would delay the next validation.
+    /// change is aborted, this call must be aborted, because it would delay the next validation.
     fn open_validate_call(&self, validation: &Validation) -> Option<(ParticipantId, CallId)> {
         let call = validation.open_call?;
         let application = self.applications.attached.get(&call.validator).map(|it| it.connection);
@@ -377,7 +377,7 @@ impl MemberRole {
         self.advance_validations(ctx);
     }
 
-    /// Releases a validation and those that are stacked on it, newest first. Returns them in this
+    /// Aborts a validation and those that are stacked on it, newest first. Returns them in this
     /// order.
     pub(super) fn abort_validation(
         &mut self,
@@ -404,7 +404,7 @@ impl MemberRole {
         released
     }
 
-    /// Releases a validation although the leader has not ended it, and tells the leader to repeat
+    /// Aborts a validation although the leader has not ended it, and tells the leader to repeat
     /// its request.
     pub(super) fn withdraw(&mut self, ctx: &mut AgentContext, slot: SlotId) {
         for it in self.abort_validation(ctx, slot).iter().rev() {
@@ -423,7 +423,7 @@ impl MemberRole {
         void.into_iter().for_each(|slot| self.withdraw(ctx, slot));
     }
 
-    /// Releases what was prepared for a leader of an earlier term, because an entry of `term` is
+    /// Aborts what was prepared for a leader of an earlier term, because an entry of `term` is
     /// applied. No decision of the earlier leader can follow (PROTOCOL M1, S5).
     pub(in crate::agent) fn abort_prepared_before(&mut self, ctx: &mut AgentContext, term: Term) {
         while let Some(&slot) = self.participants.validations.keys().next()
@@ -434,7 +434,7 @@ impl MemberRole {
         }
     }
 
-    /// Releases everything that the participants have prepared.
+    /// Aborts everything that the participants have prepared.
     pub(in crate::agent) fn abort_prepared(&mut self, ctx: &mut AgentContext) {
         while let Some(&slot) = self.participants.validations.keys().next() {
             self.abort_validation(ctx, slot);
@@ -442,7 +442,7 @@ impl MemberRole {
     }
 
     /// Notifies the participants that a new revision concerns, in priority order. Before that,
-    /// those that have prepared another change release it (PROTOCOL N1).
+    /// those that have prepared another change abort it (PROTOCOL N1).
     pub(super) fn notify_participants(
         &mut self,
         ctx: &mut AgentContext,
@@ -472,7 +472,7 @@ impl MemberRole {
         self.deliver_commit(ctx, affected, change);
     }
 
-    /// Delivers a change that creates no revision. The participants release what they have prepared.
+    /// Delivers a change that creates no revision. The participants abort what they have prepared.
     pub(super) fn notify_unlogged_change(
         &mut self,
         ctx: &mut AgentContext,

@@ -24,7 +24,7 @@ pub(in crate::agent::member) struct ParticipantFailures {
 }
 
 impl MemberRole {
-    /// Returns whether a validation skips a released participant, which would only fail again.
+    /// Skips a released participant that has already failed at this change. Returns whether it is skipped.
     pub(in crate::agent::member) fn skip_if_released(
         &mut self,
         ctx: &AgentContext,
@@ -76,7 +76,7 @@ impl MemberRole {
         self.withdraw_all(ctx, waits);
     }
 
-    /// Ends the releases that are not in the log, if their applications work again.
+    /// Drops locally released validators once they work again, or the log lists them as released.
     pub(in crate::agent) fn reinstate_recovered(&self, ctx: &mut AgentContext) {
         let unlogged = ctx.parameters.validators.released_validators.iter();
         let is_over = |name: &&String| {
@@ -118,7 +118,7 @@ impl MemberRole {
         (update != ValidatorUpdate::default()).then_some(update)
     }
 
-    /// Returns when the next release ends because its application has worked for long enough.
+    /// Returns when the next released application has worked for long enough to be reinstated.
     pub(in crate::agent) fn probation_end_due(
         &self,
         ctx: &AgentContext,
@@ -132,7 +132,7 @@ impl MemberRole {
         ends.filter(|end| *end > now).min()
     }
 
-    /// Returns whether an application needs no release any more.
+    /// Returns whether a released application can be reinstated.
     fn has_recovered(&self, ctx: &AgentContext, name: &str) -> bool {
         if !ctx.rules.hold(Rule::ReleaseEnds) {
             return false;

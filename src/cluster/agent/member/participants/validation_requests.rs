@@ -134,7 +134,7 @@ impl MemberRole {
         ctx.state.running_at(base).filter(is_same)
     }
 
-    /// Starts a validation by the participants of this member. They release what they have prepared
+    /// Starts a validation by the participants of this member. They abort what they have prepared
     /// before, unless the change is stacked on it.
     pub(in crate::agent) fn begin_validation(
         &mut self,

@@ -22,7 +22,7 @@ const GATED_EXPIRY_MS: u64 = with_clock_drift(ADDRESS_PERMIT_MS + GATE_CLOSED_MS
 pub(super) struct AddressExpiry {
     /// The last term with such addresses, and their expiry.
     latest_expiry: Option<(Term, Timestamp)>,
-    /// The expiry for all terms before that one.
+    /// The expiry for all terms before the term of `latest_expiry`.
     earlier_expiry: Timestamp,
     /// The last start or change of the members. The two expiries may not cover addresses from before it.
     unknown_before: Option<Timestamp>,
@@ -35,7 +35,7 @@ pub(super) struct AddressExpiry {
 }
 
 impl AddressExpiry {
-    /// Returns whether the voters behind this proof may count on a gate.
+    /// Returns whether a gate was promised to the voters whose answers prove leadership at `proven`.
     pub(super) fn needs_gate(&self, proven: Timestamp) -> bool {
         self.gate_promised_at >= Some(proven)
     }

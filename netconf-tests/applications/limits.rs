@@ -10,7 +10,7 @@
 //! | `APPLICATION_ID_BYTES_MAX`, `_TEXT_CHARS_MAX` | in `src/app_protocol/message.rs` |
 //! | `APPLICATION_REQUESTS_MAX` | `protocol::the_agent_stops_reading_while_too_many_requests_have_no_response` |
 //! | `APPLICATION_PART_BYTES` | `following::a_long_change_comes_in_parts_and_waits_for_its_reader_alone` |
-//! | `APPLICATION_BACKLOG_REVISIONS_MAX`, `_BYTES_MAX` | in `src/application/backlog.rs` |
+//! | `APPLICATION_BACKLOG_REVISIONS_MAX`, `_BYTES_MAX` | in `src/app_protocol/delivery/backlog.rs` |
 //! | `OWN_VERDICT_WAIT_MS` | `votes::a_voter_that_thinks_can_read_both_sides_and_delays_no_other_path` |
 //! | `PROVIDER_PARALLEL_MAX`, `STATE_AGE_MS_MAX`, `OPERATION_DEADLINE_MS_MAX` | `state::wrong_offers_are_refused` |
 //! | `PUSHED_STATE_BYTES_MAX` | `state::much_state_takes_bounded_memory` |

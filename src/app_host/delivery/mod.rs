@@ -1,4 +1,4 @@
-//! Carries out the decisions of `application::delivery` for all hooks of this node.
+//! Carries out the decisions of `app_protocol::delivery` for all hooks of this node.
 //!
 //! `dispatch` passes the calls of the agent to the records in the `registry`. The loops in `action_loop` and
 //! `linked` take their actions from a record, and return the answers of the hooks as events.

@@ -1,6 +1,6 @@
 //! Decides what the hooks of one application or linked participant get next.
 //!
-//! `Delivery` takes events, and returns actions. The loops in `device/delivery` and the model test only
+//! `Delivery` takes events, and returns actions. The loops in `app_host/delivery` and the model test only
 //! carry these out. `sequence` has the order of the actions, and `convergence` knows what the device lacks.
 
 mod backlog;

@@ -1,5 +1,5 @@
 //! Limits on which the result of `apply` depends. All members must have the same values, so a change
-//! of a value needs a new feature level (`base/level.rs`).
+//! of a value needs a new feature level (`cluster/level.rs`).
 
 use crate::limits::LOW_LIMITS;
 use quorate_model::base::cluster::web_logins::SignOutLimits;

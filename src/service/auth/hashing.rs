@@ -12,7 +12,7 @@ pub(crate) fn new_hash(password: &str) -> io::Result<PasswordHash> {
     PasswordHash::with_salt(password, random::bytes()?)
 }
 
-/// Hashes a password of the configuration data (`management::passwords`).
+/// Hashes a password of the configuration data (`request::passwords`).
 pub(crate) fn new_hash_text(password: &str) -> Result<String, String> {
     new_hash(password).map(|hash| hash.as_str().to_owned()).map_err(|error| error.to_string())
 }

@@ -7,14 +7,13 @@ use crate::agent::tracking::memory_capacity::check_forwarded_size;
 use crate::limits::LOG_ENTRY_BYTES_MAX;
 use crate::replication::candidate::CandidateRequest;
 use crate::replication::message::{
-    CandidateChange, Control, ExplicitNodes, RequestAge, RequestBody, TxRequest,
+    CandidateChange, ExplicitNodes, RequestAge, RequestBody, TxRequest,
 };
 use quorate_model::base::ids::{Incarnation, Revision, Term};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::base::time::Now;
 use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::conditions::ChangeConditions;
-use quorate_model::datastore::edit::Edit;
 use quorate_model::datastore::edit::explicit_data::ExplicitData;
 use quorate_model::request::error::RequestError;
 use quorate_model::yang::schema::Schema;

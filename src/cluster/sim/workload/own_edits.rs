@@ -1,5 +1,5 @@
 //! Applications that edit running, also from their `commit`. This file acts as the socket does
-//! (`device/delivery`): it accepts an application's own edit in its name, and refuses the validations that
+//! (`app_host/delivery`): it accepts an application's own edit in its name, and refuses the validations that
 //! are stuck behind a `commit`.
 
 use super::applications::{ApplicationEvent, SUBSCRIPTIONS, SeenValues};

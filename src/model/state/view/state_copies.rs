@@ -12,7 +12,7 @@ pub type StateCopies = BTreeMap<(Incarnation, SmolStr), StateCopy>;
 /// The whole replicated state of one application.
 #[derive(Debug, Clone)]
 pub struct StateCopy {
-    /// Encoded by `application::copy`.
+    /// Encoded by `app_protocol::state::replicated`.
     pub bytes: Arc<Vec<u8>>,
     arrived: Timestamp,
     age_at_arrival_ms: u64,

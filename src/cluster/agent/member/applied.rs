@@ -76,13 +76,9 @@ impl MemberRole {
                     .and_then(|decoded_entry| precomputed_result(ctx, decoded_entry));
                 let entry = decoded_entry
                     .map_or_else(|| Entry::decode(bytes), |decoded_entry| Ok(decoded_entry.entry));
-                let entry = match entry {
-                    Ok(entry) => entry,
-                    Err(error) => {
-                        stop_at_entry(ctx, position.index, &error.to_string());
-                        return None;
-                    }
-                };
+                let entry = entry
+                    .map_err(|error| stop_at_entry(ctx, position.index, &error.to_string()))
+                    .ok()?;
                 self.forget_conversion_at(ctx, &entry);
                 let result = result.or_else(|| self.validated_result(ctx, &entry.body));
                 let apply_ctx = ApplyContext {
@@ -97,6 +93,7 @@ impl MemberRole {
         };
         let before = std::mem::replace(&mut ctx.state, state);
         append_to_feed(ctx, position.index, Some((&before, &entry.body, bytes.len())));
+        let is_standalone = ctx.peers.is_standalone;
         match applied {
             Applied::Done(effect) => {
                 ctx.track_candidate_losses(&before, &entry.body);
@@ -105,7 +102,7 @@ impl MemberRole {
             Applied::Void | Applied::Duplicate => {
                 return Some(AppliedEntry { entry, effect: None });
             }
-            Applied::Diverged { expected, found } if ctx.peers.is_standalone => {
+            Applied::Diverged { expected, found } if is_standalone => {
                 let why = format!("it states the digest {expected}, but the data have {found}");
                 stop_at_entry(ctx, position.index, &why);
             }
@@ -116,16 +113,14 @@ impl MemberRole {
             Applied::Diverged { expected, found } => {
                 self.diverge(ctx, position.index, expected, found);
             }
-            Applied::Unreadable(reason)
-                if !ctx.peers.is_standalone && needs_other_models(ctx, &entry) =>
-            {
+            Applied::Unreadable(reason) if !is_standalone && needs_other_models(ctx, &entry) => {
                 self.on_unknown_models(ctx, position.index, &reason);
             }
             Applied::Unreadable(reason) if needs_other_models(ctx, &entry) => {
                 ctx.halt(unreadable_entry_error(position.index, &reason));
             }
             Applied::Unreadable(reason) => {
-                match (&entry.body, ctx.peers.is_standalone || has_majority_digest) {
+                match (&entry.body, is_standalone || has_majority_digest) {
                     // Digests are cached, so a damaged value can pass the check of the digest.
                     (Body::Decision(decision), false) => {
                         let (expected, found) = (decision.result_digest, decision.base_digest);

@@ -2,7 +2,7 @@
 
 use super::fence::FENCE_US;
 use crate::agent::event::SessionEvent;
-use crate::limits::SWITCH_SILENCE_MS;
+use crate::limits::{SWITCH_SILENCE_MS, SWITCH_TIMEOUT_MS};
 use crate::replication::message::Invitee;
 use crate::sim::checks::oracle::{Violation, ensure};
 use crate::sim::environment::node::{Crash, Node};
@@ -249,7 +249,10 @@ impl World {
         self.run_until(self.time + 500 * MS)?;
         self.phase = WorldPhase::Draining;
 
-        self.await_until("V14", "the new models are in force", 2 * DRAIN_US, |world| {
+        // So do the edits that a client has left in the candidate, until the leader stops waiting.
+        let has_edits = self.oracle.history.last_state().candidate.is_some();
+        let within_us = 2 * DRAIN_US + if has_edits { SWITCH_TIMEOUT_MS * MS } else { 0 };
+        self.await_until("V14", "the new models are in force", within_us, |world| {
             world.oracle.history.last_state().schema_id == world.model.next_schema.schema_id
         })
     }

@@ -1,4 +1,4 @@
-//! What all roles track beside the replicated state: the head, validators, lost edits and memory.
+//! The state that all roles track outside the log: the head, validators, lost edits and memory.
 
 pub(super) mod candidate_losses;
 pub(super) mod candidate_memory;

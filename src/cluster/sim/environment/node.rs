@@ -123,7 +123,7 @@ pub(in crate::sim) struct Node {
     /// The content of the file with its provisional change.
     pub(in crate::sim) provisional: Vec<u8>,
     pub(in crate::sim) validator: crate::sim::scripted::validators::SimValidator,
-    /// What the next start must do, such as a takeover.
+    /// The task for the next start, such as a takeover.
     pub(in crate::sim) next_start: Option<NextStart>,
     pub(in crate::sim) models: crate::sim::final_phase::upgrade::SimModels,
     pub(in crate::sim) card: crate::sim::pair::SimCard,

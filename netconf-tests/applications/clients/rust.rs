@@ -8,7 +8,7 @@ use crate::support::wire::TIMEOUT;
 use quorate_client::limits::{LINE_BYTES_MAX, OPEN_REQUESTS_MAX, READ_AHEAD_BYTES, THREADS_MAX};
 use quorate_client::protocol::{Answer, Attach, Connection, Message, Phase};
 use quorate_client::{
-    Application, Client, Edit, EditOptions, Entry, Failure, GetOptions, Operation, Position,
+    Application, Client, Edit, EditOptions, Entry, Failure, Float, GetOptions, Operation, Position,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -226,6 +226,13 @@ fn settings_and_edits_have_the_names_of_the_protocol() {
     played.agent.answer(&request, json!({ "written": true }));
     assert_eq!(written.join().unwrap(), Ok(true));
     played.stop();
+}
+
+#[test]
+fn a_float_that_is_not_finite_has_the_text_of_the_protocol() {
+    let numbers = [-3.0103, f64::NAN, -f64::NAN, f64::INFINITY, f64::NEG_INFINITY];
+    assert_eq!(json!(numbers.map(Float)), json!([-3.0103, "NaN", "NaN", "INF", "-INF"]));
+    assert_eq!(quorate_client::typed::Decimal::<2>::from_f64(f64::NAN), None);
 }
 
 #[test]

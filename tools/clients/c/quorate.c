@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <time.h>
@@ -99,24 +100,38 @@ static size_t utf8_length(const unsigned char *at)
     return length;
 }
 
-/* Bytes that are not UTF-8 become U+FFFD, because the agent would close the connection. */
-static void add_string(buffer *out, const char *text)
+/* A byte that is not UTF-8 would end the connection. It becomes U+FFFF, which XML forbids. So the
+ * agent replaces it in state, and refuses it in keys and configuration. */
+static void add_escaped(buffer *out, char byte)
+{
+    char escape[8];
+    unsigned code = (unsigned char)byte;
+    add_bytes(out, escape, (size_t)sprintf(escape, "\\u%04x", code < 0x80 ? code : 0xffff));
+}
+
+/* Adds the characters of a string up to a quotation mark, a backslash or the end. Returns that place. */
+static const char *add_characters(buffer *out, const char *text)
 {
     const char *plain = text;
-    add(out, "\"");
-    while (*text) {
+    while (*text && *text != '"' && *text != '\\') {
         unsigned char byte = (unsigned char)*text;
-        size_t length = byte >= 0x80 ? utf8_length((const unsigned char *)text)
-                                     : byte >= ' ' && byte != '"' && byte != '\\';
+        size_t length = byte >= 0x80 ? utf8_length((const unsigned char *)text) : byte >= ' ';
         if (!length) {
-            char escape[8];
             add_bytes(out, plain, (size_t)(text - plain));
-            add_bytes(out, escape, (size_t)sprintf(escape, "\\u%04x", byte < 0x80 ? byte : 0xfffd));
+            add_escaped(out, *text);
             plain = ++text;
         }
         text += length;
     }
     add_bytes(out, plain, (size_t)(text - plain));
+    return text;
+}
+
+static void add_string(buffer *out, const char *text)
+{
+    add(out, "\"");
+    while (*(text = add_characters(out, text)))
+        add_escaped(out, *text++);
     add(out, "\"");
 }
 
@@ -148,17 +163,54 @@ static void add_number_if_set(buffer *out, const char *name, long long number)
     }
 }
 
-/* Adds JSON of the application. A line break in it would end the message. */
+/* Adds the JSON string at `json`, with its own escapes. Returns what follows it. */
+static const char *add_json_string(buffer *out, const char *json)
+{
+    add_bytes(out, json++, 1);
+    while (*(json = add_characters(out, json)) == '\\') {
+        size_t length = json[1] == '"' || json[1] == '\\' ? 2 : 1;
+        add_bytes(out, json, length);
+        json += length;
+    }
+    if (*json)
+        add_bytes(out, json++, 1);
+    return json;
+}
+
+/* If `json` begins with NaN or infinity as printf writes them, adds their string, and returns their length. */
+static size_t add_if_not_finite(buffer *out, const char *json)
+{
+    size_t sign = *json == '-' || *json == '+';
+    const char *word = json + sign;
+    if ((*word == 'n' || *word == 'N') && !strncasecmp(word + 1, "an", 2)) {
+        add(out, "\"NaN\"");
+        return sign + 3;
+    }
+    if ((*word == 'i' || *word == 'I') && !strncasecmp(word + 1, "nf", 2)) {
+        add(out, *json == '-' ? "\"-INF\"" : "\"INF\"");
+        return sign + (strncasecmp(word + 3, "inity", 5) ? 3 : 8);
+    }
+    return 0;
+}
+
+/* Adds JSON of the application, which may have printed values of the hardware into it. A line break
+ * would end the message. */
 static void add_json_if_set(buffer *out, const char *name, const char *json)
 {
     if (!json)
         return;
     add_name(out, name);
-    size_t start = out->length;
-    add(out, json);
-    for (size_t i = start; i < out->length; i++)
-        if (out->bytes[i] == '\n')
-            out->bytes[i] = ' ';
+    while (*json) {
+        size_t length = add_if_not_finite(out, json);
+        if (length) {
+            json += length;
+        } else if (*json == '"') {
+            json = add_json_string(out, json);
+        } else {
+            add_bytes(out, *json == '\n' ? " " : json, 1);
+            json++;
+        }
+    }
 }
 
 /* ---- Reading JSON ---- */
@@ -795,6 +847,26 @@ void quorate_put_uint64(quorate_call *call, const char *name, unsigned long long
     add(&call->out, "\"");
     add_digits(&call->out, number);
     add(&call->out, "\"");
+}
+
+void quorate_put_double(quorate_call *call, const char *name, double number)
+{
+    /* With 17 digits, 0.1 would become 0.10000000000000001. */
+    char text[48];
+    for (int digits = 15; digits <= 17; digits++) {
+        snprintf(text, sizeof text, "%.*g", digits, number);
+        if (strtod(text, NULL) == number)
+            break;
+    }
+
+    /* The decimal point of the locale can be a comma, or have several bytes. */
+    char *point = text + strspn(text, "+-0123456789aefinty");
+    if (*point) {
+        const char *fraction = point + strcspn(point, "0123456789");
+        *point = '.';
+        memmove(point + 1, fraction, strlen(fraction) + 1);
+    }
+    quorate_put_json(call, name, text);
 }
 
 void quorate_put_bool(quorate_call *call, const char *name, int value)

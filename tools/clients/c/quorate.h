@@ -5,7 +5,9 @@
  * only one thread at a time may use an agent. Callbacks run one after the other, so a slow provider
  * delays votes: give it a quorate_open and a thread of its own.
  *
- * Data follow RFC 7951, so numbers of 64 bits and decimals are texts. */
+ * Data follow RFC 7951, so numbers of 64 bits and decimals are texts. The JSON that you pass can also
+ * have the nan and inf of printf, and any bytes in its strings. The agent replaces control characters and
+ * bytes that are not UTF-8 in state, notifications and output, and refuses them in keys and configuration. */
 #ifndef QUORATE_H
 #define QUORATE_H
 
@@ -237,6 +239,8 @@ void quorate_row(quorate_call *call);
 void quorate_put_text(quorate_call *call, const char *name, const char *text);
 void quorate_put_number(quorate_call *call, const char *name, long long number); /* to 32 bits */
 void quorate_put_uint64(quorate_call *call, const char *name, unsigned long long number);
+/* The agent rounds the number to the digits of its type. For NaN and infinity, it leaves the leaf out. */
+void quorate_put_double(quorate_call *call, const char *name, double number);
 void quorate_put_bool(quorate_call *call, const char *name, int value);
 void quorate_put_json(quorate_call *call, const char *name, const char *json);
 /* Writes the whole state of a provider of a container or list as XML: the elements of that node. */

@@ -1,28 +1,34 @@
 """Connects device software to a Quorate agent. This file needs only the standard library.
 
 Create an `Application`, register functions with its decorators, and call `run`. Data follow
-RFC 7951, so numbers of 64 bits and decimals are strings.
+RFC 7951, so numbers of 64 bits and decimals are strings. Your own data can also contain the
+values that `yang_text` takes, such as bytes for a binary leaf.
 
 The functions for changes and notifications run in turn in the thread that called `run`. Each read,
 operation or login has a thread of its own, so it never delays a vote; but it may begin only
 when a running function for a change has returned. A function rejects a request by raising `Refused`.
 Any other exception is logged, and reported as a failure.
 """
+import binascii
 import collections
 import collections.abc
 import contextlib
+import datetime
+import decimal
 import io
+import ipaddress
 import itertools
 import json
 import logging
 import marshal
 import os
+import re
 import select
 import socket
 import threading
 import time
 
-__all__ = ["Application", "Call", "Refused", "AgentError"]
+__all__ = ["Application", "Call", "Refused", "AgentError", "yang_text"]
 
 _SOCKET = "/run/quorate/applications.sock"
 _PROTOCOL = 3
@@ -38,9 +44,40 @@ _LOST_PATHS_MAX = 256
 _REFUSED, _FAILED, _UNKNOWN_METHOD = 1, 2, -32601
 
 _log = logging.getLogger("quorate")
-_encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False, check_circular=False,
-                           default=lambda value: _decoded(value)).encode
 _decode = json.JSONDecoder().raw_decode
+
+_BYTES = (bytes, bytearray, memoryview)
+_NETWORKS = (ipaddress.IPv4Network, ipaddress.IPv6Network)
+# These can be iterated, but are one value.
+_SINGLE = (dict, str, *_BYTES, *_NETWORKS)
+
+# The patterns for JSON also match the text that they must skip. Only their group is replaced.
+_NOT_FINITE = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"|(NaN|-?Infinity)')
+_LONE_SURROGATE = re.compile(r"\\\\|\\ud[89ab]..\\ud[c-f]..|(\\ud[89a-f]..)")
+_FIRST_ELEMENT = re.compile(rb"(?:\s|<\?[^>]*>|<!--(?:-?[^-])*-->)*<(?:[\w.-]+:)?([\w.-]+)[\s/>]")
+_QUOTED = re.compile(r"'[^']*'" r'|"[^"]*"')
+
+
+def yang_text(value: object) -> str:
+    """Returns the text of a value in YANG, as for a key in a path, or for a `str` of generated code.
+
+    It takes bytes, numbers, a `datetime`, `date` or `time`, and the addresses, networks and
+    interfaces of `ipaddress`. A `datetime` without a zone is local time. Nothing is rounded.
+    """
+    if isinstance(value, bool):
+        return "true" if value else "false"
+    if isinstance(value, _BYTES):
+        return binascii.b2a_base64(bytes(value), newline=False).decode()
+    if isinstance(value, (float, decimal.Decimal)):
+        number = decimal.Decimal(str(value))
+        return "NaN" if number.is_nan() else f"{number:f}".replace("Infinity", "INF")
+    if isinstance(value, datetime.datetime):
+        return _with_zone(value).isoformat()
+    if isinstance(value, (datetime.date, datetime.time)):
+        return value.isoformat()
+    if isinstance(value, (str, int, ipaddress.IPv4Address, ipaddress.IPv6Address, *_NETWORKS)):
+        return str(value)
+    raise TypeError(f"a {type(value).__name__} is not a value of YANG")
 
 
 class Refused(Exception):
@@ -78,8 +115,6 @@ class Call:
         if not isinstance(text, str):
             raise TypeError(f"progress needs a str, not {type(text).__name__}")
 
-        # A lone surrogate would end the connection.
-        text = text.encode(errors="replace").decode()
         for start in range(0, len(text), _PROGRESS_CHARS):
             if self._is_open():
                 piece = {"question": self._id, "text": text[start:start + _PROGRESS_CHARS]}
@@ -273,7 +308,7 @@ class Application:
 
         For a list, it returns or yields the entries; a generator needs little memory. If `path`
         is inside lists and lacks their keys, it returns or yields `{"keys": {...}, "value": ...}` for
-        each instance. A string with its XML elements can stand for a container or list.
+        each instance. Its XML elements, as str or bytes, can stand for a container or list.
 
         With `ordered`, the agent can read a long list in pieces. `function(after, limit)` then returns or
         yields the entries in the order of their keys. It begins behind the keys in the dict `after`, and is
@@ -412,6 +447,11 @@ class Application:
         Raises `AgentError` if the agent rejects it, and `OSError` if the agent is not there. An
         edit may have taken place although the connection was lost.
         """
+        if method == "state" and parameters.get("edits"):
+            parameters["edits"] = [_state_edit(edit) for edit in parameters["edits"]]
+        elif method == "notify" and isinstance(parameters.get("event"), bytes):
+            parameters["event"] = parameters["event"].decode(errors="surrogateescape")
+
         connection = getattr(self.current, "connection", None) or self._connect()
         return connection.request(method, _members(**parameters))
 
@@ -630,11 +670,11 @@ class Application:
         data = function(request.get("after"), limit) if "ordered" in settings else function()
 
         # [None] is the value of a leaf of the type empty.
-        is_single = isinstance(data, (dict, str, bytes)) or data == [None]
+        is_single = isinstance(data, _SINGLE) or data == [None]
         if not isinstance(data, collections.abc.Iterable) or is_single:
-            return data
+            return _with_xml_decoded(data, request["path"])
         rows = _wanted_rows(data, request) if "ordered" in settings else iter(data)
-        return connection.stream(id, rows)
+        return connection.stream(id, rows, request["path"])
 
     def _operate(self, connection: "_Connection", id: int, request: dict) -> object:
         """Calls the function of an operation, and returns its output."""
@@ -656,14 +696,14 @@ def _wanted_rows(rows: collections.abc.Iterable, request: dict) -> collections.a
         return
 
     for number, row in enumerate(rows, 1):
-        if not isinstance(row, dict) or row.keys() != {"keys", "value"} or not isinstance(row["keys"], dict):
+        if not _is_instance_row(row):
             yield row
             if number == request.get("limit"):
                 return
             continue
 
         entries = row["value"]
-        if not isinstance(entries, collections.abc.Iterable) or isinstance(entries, (dict, str)):
+        if not isinstance(entries, collections.abc.Iterable) or isinstance(entries, _SINGLE):
             yield row
             continue
 
@@ -1085,12 +1125,12 @@ class _Connection:
         watched.register(self._socket, 0)
         return self.is_open and not watched.poll(0)
 
-    def stream(self, id, rows):
+    def stream(self, id, rows, path):
         """Sends rows as parts of the response `id`. Returns the rest, which is always empty."""
         while batch := list(itertools.islice(rows, _PART_ROWS)):
             if id not in self.wanted:
                 raise Refused("the request was cancelled")
-            self._send_part(id, batch)
+            self._send_part(id, _with_xml_decoded(batch, path))
         return []
 
     def request(self, method, parameters):
@@ -1205,15 +1245,71 @@ def _line(**members):
     return _encode({"jsonrpc": "2.0", **members})
 
 
-def _decoded(value):
-    """Returns the text of XML in bytes, as lxml writes it."""
-    if not isinstance(value, bytes):
-        raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable")
-    return value.decode()
+_encode_finite = json.JSONEncoder(separators=(",", ":"), allow_nan=False, check_circular=False,
+                                  default=yang_text).encode
+
+
+def _encode(value: object) -> str:
+    """Returns valid JSON, also for NaN, infinity and lone surrogates."""
+    try:
+        text = _encode_finite(value)
+    except ValueError:
+        text = json.dumps(value, separators=(",", ":"), default=yang_text)
+        text = _NOT_FINITE.sub(lambda found: f'"{yang_text(float(found[1]))}"' if found[1] else found[0], text)
+
+    if r"\ud" in text:
+        # XML forbids U+FFFF, so the agent replaces it in state, and refuses it in keys and configuration.
+        text = _LONE_SURROGATE.sub(lambda found: r"\uffff" if found[1] else found[0], text)
+    return text
+
+
+def _with_zone(moment: datetime.datetime) -> datetime.datetime:
+    """Returns the same time with an offset in whole minutes (RFC 3339, 5.6)."""
+    # Near the years 1 and 9999, there may be none. Then the agent refuses only this value.
+    with contextlib.suppress(OverflowError, ValueError, OSError):
+        if moment.utcoffset() is None:
+            moment = moment.astimezone()
+        if moment.utcoffset() % datetime.timedelta(minutes=1):
+            moment = moment.astimezone(datetime.timezone.utc)
+    return moment
+
+
+def _state_edit(edit: object) -> object:
+    if not isinstance(edit, dict) or "value" not in edit:
+        return edit
+    return {**edit, "value": _with_xml_decoded(edit["value"], edit.get("path", ""))}
+
+
+def _with_xml_decoded(state: object, path: str) -> object:
+    """Returns the state at `path`, with text in place of bytes that begin with the XML element of that node.
+
+    All other bytes are binary values.
+    """
+    if isinstance(state, bytes):
+        element = _FIRST_ELEMENT.match(state)
+        is_xml = element and element[1].decode() == _last_name(path)
+        return state.decode(errors="surrogateescape") if is_xml else state
+    if _is_instance_row(state):
+        return {**state, "value": _with_xml_decoded(state["value"], path)}
+
+    # The agent takes no XML beside ordinary entries, so these need no search.
+    if isinstance(state, (list, tuple)) and state and (not isinstance(state[0], dict) or _is_instance_row(state[0])):
+        return [_with_xml_decoded(row, path) for row in state]
+    return state
+
+
+def _is_instance_row(row: object) -> bool:
+    """Returns whether a row of a provider has the state in one instance of the lists above it."""
+    return isinstance(row, dict) and row.keys() == {"keys", "value"} and isinstance(row["keys"], dict)
+
+
+def _last_name(path: str) -> str:
+    step = _QUOTED.sub("", path).rpartition("/")[2]
+    return step.partition("[")[0].rpartition(":")[2]
 
 
 def _text(value):
-    """Returns a text for an error. A lone surrogate, as in a file name, would end the connection."""
+    """Returns a text for an error. A lone surrogate, as in a file name, becomes a question mark."""
     return str(value)[:_ERROR_CHARS_MAX].encode(errors="replace").decode()
 
 

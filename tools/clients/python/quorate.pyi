@@ -2,7 +2,7 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Literal, TypeAlias, TypeVar, overload
 
-__all__ = ["AgentError", "Application", "Call", "Refused"]
+__all__ = ["AgentError", "Application", "Call", "Refused", "yang_text"]
 
 _Object: TypeAlias = dict[str, Any]
 _Form: TypeAlias = Literal["entries", "items", "whole"] | None
@@ -15,6 +15,8 @@ _Login = TypeVar("_Login", bound=Callable[[str, str], list[str] | None])
 _Plain = TypeVar("_Plain", bound=Callable[[], object])
 _Ordered = TypeVar("_Ordered", bound=Callable[[Any, Any], object])
 _Operation = TypeVar("_Operation", bound=Callable[[Any, Any], Mapping[str, Any] | None])
+
+def yang_text(value: object) -> str: ...
 
 class Refused(Exception):
     data: dict[str, str]

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable
 from decimal import Decimal
 from typing import Any, ClassVar, Generic, Protocol, TypeVar
 
-from quorate import Application
+from quorate import Application, yang_text
 
 T = TypeVar("T")
 Keys = TypeVar("Keys")
@@ -46,8 +46,13 @@ BOOLEAN = Codec(lambda: "boolean", bool, lambda flag: flag)
 EMPTY = Codec(lambda: "empty", lambda _: True, lambda flag: [None] if flag else None)
 
 
+def _number_text(number: object) -> str:
+    """Returns all digits of a number. The agent rounds it, unless it is a key or configuration."""
+    return yang_text(number) if isinstance(number, float | Decimal) else str(number)
+
+
 def signed(bits: int) -> Codec:
-    return Codec(lambda: {"int": bits}, int, lambda number: str(number) if bits == 64 else number)
+    return Codec(lambda: {"int": bits}, int, _number_text if bits == 64 else lambda number: number)
 
 
 def unsigned(bits: int) -> Codec:
@@ -55,7 +60,7 @@ def unsigned(bits: int) -> Codec:
 
 
 def decimal(digits: int) -> Codec:
-    return Codec(lambda: {"decimal": digits}, Decimal, lambda number: f"{number:.{digits}f}")
+    return Codec(lambda: {"decimal": digits}, Decimal, _number_text)
 
 
 def optional(inner: AnyCodec) -> Codec:

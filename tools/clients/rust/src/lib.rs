@@ -34,8 +34,9 @@
 //! * A program with an event loop of its own uses [`protocol::Connection`], which starts no thread.
 //! * The crate `quorate` runs the same `Application` inside the process of the agent.
 //!
-//! Data follow RFC 7951, so numbers of 64 bits and decimals are strings. The library logs with
-//! `tracing`: install a subscriber to see why it waits for the agent.
+//! Data follow RFC 7951, so numbers of 64 bits and decimals are strings. Give a measured number as a
+//! [`Float`]. The library logs with `tracing`: install a subscriber to see why it waits for the
+//! agent.
 
 mod application;
 mod applied;
@@ -75,6 +76,7 @@ pub use role::Role;
 pub use runner::LinkedAgent;
 pub use running_call::RunningCall;
 pub use subscribers::{Presence, Subscriber};
+pub use typed_data::Float;
 pub use whole::WholeChanges;
 pub use writer::Rows;
 

@@ -1,6 +1,7 @@
 //! Converts the types of generated code from and to RFC 7951.
 
 use crate::failure::Failure;
+use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 use std::fmt;
 
@@ -22,6 +23,24 @@ pub trait Data: Default + 'static {
 /// A leaf of the type `empty`. It contains true if the leaf exists.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Empty(pub bool);
+
+/// A measured number, for `json!` and for your own types: `json!({ "power": Float(dbm) })`.
+///
+/// The agent rounds it to the digits of its type. For NaN and infinity, it leaves the leaf out. A
+/// plain `f64` with such a value becomes `null`, as if you had not reported the leaf.
+#[derive(Debug, Clone, Copy, Default, PartialEq, PartialOrd)]
+pub struct Float(pub f64);
+
+impl Serialize for Float {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            number if number.is_finite() => serializer.serialize_f64(number),
+            number if number.is_nan() => serializer.serialize_str("NaN"),
+            number if number.is_sign_positive() => serializer.serialize_str("INF"),
+            _ => serializer.serialize_str("-INF"),
+        }
+    }
+}
 
 /// A `decimal64`, in units of its last digit: `Decimal::<2>(150)` is 1.5.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -158,6 +158,12 @@ fn rust_supervises_resets_and_calls_home() {
 
 #[test]
 #[ignore = "slow"]
+fn c_and_python_pass_on_odd_values() {
+    check("test_values.py", "");
+}
+
+#[test]
+#[ignore = "slow"]
 fn the_example_radio_unit_works() {
     check("test_radio.py", "");
 }

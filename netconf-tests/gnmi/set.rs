@@ -179,6 +179,18 @@ fn a_union_prefers_the_identity_with_a_name_to_a_string() {
 }
 
 #[test]
+fn a_string_of_a_union_keeps_its_sign() {
+    check(
+        r#"set update /box/either json_ietf:"+20"
+        get /box/either encoding=json_ietf => /box/either=json_ietf:"+20"
+        set update /box/either json:007
+        get /box/either encoding=json_ietf => /box/either=json_ietf:"007"
+        set update /box/either +21
+        get /box/either => /box/either=+21"#,
+    );
+}
+
+#[test]
 fn a_text_without_quotes_is_stored_as_it_was_sent() {
     let (_agent, mut client) = start();
     for text in ["4711e12", "1.50", "[core]uplink", "[1]", "{}", r#"{"a":1}"#, r#""a"b"#] {

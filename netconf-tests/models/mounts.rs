@@ -105,14 +105,26 @@ fn an_absolute_path_begins_at_the_mount_point() {
         "m",
         "import ietf-yang-schema-mount { prefix y; } container c { list box { key k; leaf k { type string; } y:mount-point in; } }",
     );
-    let guest =
-        super::module("g", "leaf on { type empty; } leaf use { type empty; must /on; } rpc go;");
+    let guest = super::module(
+        "g",
+        "leaf on { type empty; } leaf use { type empty; must /on; } rpc go;
+        leaf to { type instance-identifier; }",
+    );
     let mut agent = super::sets::with_files(&[("m.yang", &host), ("g.yang", &guest)], "--module g");
     agent.settings().file = "[[mounts]]\nmodule = 'm'\nlabel = 'in'\nmodules = ['g']\n".to_owned();
     agent.run();
     agent.session().edit("running", "<on xmlns='urn:g'/>").ok();
     super::edit(&agent, "<box><k>a</k><on xmlns='urn:g'/><use xmlns='urn:g'/></box>").ok();
     super::refused(&agent, "<box><k>b</k><use xmlns='urn:g'/></box>", "not satisfied");
+
+    let to = |key: &str, path: &str| {
+        format!("<box><k>{key}</k><to xmlns='urn:g' xmlns:g='urn:g'>{path}</to></box>")
+    };
+    super::edit(&agent, &to("a", "/g:on")).ok();
+    assert!(super::read(&agent, "").contains(">/g:on</to>"));
+    super::refused(&agent, &to("b", "/g:on"), "does not exist");
+    super::refused(&agent, &to("b", "/m:c/m:box[m:k='a']/g:on"), "must begin at the mount point");
+
     let action = format!(
         "<action xmlns='urn:ietf:params:xml:ns:yang:1'>{}</action>",
         super::c("<box><k>a</k><go xmlns='urn:g'/></box>")

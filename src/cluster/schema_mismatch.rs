@@ -35,9 +35,10 @@ pub fn find_mismatches(schema: &Arc<Schema>, tree: &Tree) -> Vec<String> {
         mismatches.extend(find_case_conflict(schema, tree.root.as_ref()));
     }
 
-    let (nothing, index) = (Tree::empty(tree.seed), Index::empty(tree.seed));
+    // The data are their own predecessor, so that the rules for new values do not apply.
+    let index = Index::empty(tree.seed);
     let before =
-        TreeBefore { tree: &DiffBase::new(&nothing), validity: Before::Unknown, index: &index };
+        TreeBefore { tree: &DiffBase::new(tree), validity: Before::Unknown, index: &index };
     if let Ok(Err(errors)) = settle(schema, before, tree, &|_| Ok(true), &growth::steps()) {
         mismatches.extend(errors.iter().map(|error| with_path(schema, error)));
     }

@@ -14,6 +14,7 @@ pub(crate) use self::tags::Tags;
 use self::tags::{MONITORING, Tag, ValueForm};
 use super::schema::{NodeId, Schema};
 use super::tree::{ChildRef, Container, ContainerRef, Key, LeafListEntries, ListEntries, Tree};
+use super::types::is_unusual_integer;
 use crate::xml::writer::push_text;
 use annotations::is_annotated;
 use long_values::{LongValue, OpenValue};
@@ -413,7 +414,10 @@ impl NodeWriter<'_> {
                 tag.start.push(out);
                 out.extend_from_slice(value.as_bytes());
             }
-            ValueForm::Escaped => {
+            ValueForm::NumberOrString if is_unusual_integer(value) => {
+                self.start_with_prefixes(id, value, out);
+            }
+            ValueForm::Escaped | ValueForm::NumberOrString => {
                 tag.start.push(out);
                 push_text(out, value);
             }

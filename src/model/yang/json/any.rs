@@ -94,9 +94,8 @@ fn content(
                 return Err(invalid("XML cannot express a character of this content".into()));
             }
             let mut prefixes = Declarations::default();
-            let node = place
-                .node
-                .filter(|it| schema.type_of(*it).is_some_and(|it| schema.needs_prefixes(it)));
+            let may_declare = |id| schema.needs_prefixes(id) || schema.has_numbers_and_strings(id);
+            let node = place.node.filter(|node| schema.type_of(*node).is_some_and(may_declare));
             let value = node.and_then(|node| canonical(schema, node, text).ok());
             let named =
                 node.zip(value.as_ref()).map(|(node, it)| schema.lexical(node, it, &mut prefixes));

@@ -27,7 +27,7 @@ enum JsonType {
 pub(super) fn scalar_of(schema: &Schema, node: NodeId, json: &str) -> Result<Text, DataError> {
     let (given, mut text) = text_of(json)?;
     if given == JsonType::Number
-        && let Some(plain) = without_exponent(&text)
+        && let Some(plain) = plain_number(&text)
         && schema.type_of(node).is_some_and(|own| has_member(schema, own, given, &|_| true))
     {
         text = plain.into();
@@ -38,19 +38,9 @@ pub(super) fn scalar_of(schema: &Schema, node: NodeId, json: &str) -> Result<Tex
     if given != JsonType::Empty && !is_union(schema, own) {
         return Ok(value);
     }
-    let accepts = |given| has_member(schema, own, given, &|id| schema.is_value(node, id, &text));
-    if given != JsonType::String && !accepts(given) {
+    let accepts = |id| schema.is_value(node, id, &text);
+    if given != JsonType::String && !has_member(schema, own, given, &accepts) {
         return Err(invalid("the type does not have this value with this JSON type"));
-    }
-    // A tree stores only the text, which belongs to the first member that accepts it, as in XML.
-    // So the string "07" would become the number 7.
-    let is_other = |id| json_type(schema.type_info(id)) != JsonType::String;
-    if given == JsonType::String
-        && value != *text
-        && schema.value_type(node, &value).is_some_and(is_other)
-        && accepts(given)
-    {
-        return Err(invalid("the union would store this string as a number with another text"));
     }
     Ok(value)
 }
@@ -72,6 +62,13 @@ pub(super) fn lenient_scalar_of(
             _ => Err(error),
         }
     })
+}
+
+/// Returns a number without an exponent, and zero without a sign, which a union would take for a
+/// string. Returns `None` if the number stays as it is.
+fn plain_number(number: &str) -> Option<String> {
+    let plain = without_exponent(number);
+    if plain.as_deref().unwrap_or(number) == "-0" { Some("0".to_owned()) } else { plain }
 }
 
 /// Moves the point of a number by its exponent, without rounding. Returns `None` if there is no
@@ -173,7 +170,7 @@ mod tests {
     fn a_union_respects_the_json_type() {
         let union = "union { type uint16; type string; }";
         check(union, &[("13", Some("13")), ("13.5", None), ("true", None), ("[null]", None)]);
-        check(union, &[("\"13.5\"", Some("13.5")), ("\"7\"", Some("7")), ("\"007\"", None)]);
+        check(union, &[("\"13.5\"", Some("13.5")), ("\"7\"", Some("7")), ("\"007\"", Some("007"))]);
         let union = "union { type empty; type boolean; type uint64; }";
         check(union, &[("[ null ]", Some("")), ("true", Some("true")), ("\"07\"", Some("7"))]);
     }

@@ -5,6 +5,7 @@ use super::{AT_ONCE_BYTES_MAX, NodeWriter, ValueForm};
 use crate::xml::writer::push_text;
 use crate::yang::schema::NodeId;
 use crate::yang::tree::{Container, Text};
+use crate::yang::types::is_unusual_integer;
 use std::sync::Arc;
 
 /// The rest of a value that is written in parts, from byte `at` on.
@@ -41,6 +42,7 @@ impl NodeWriter<'_> {
         value.len() > AT_ONCE_BYTES_MAX
             && self.tag(node).value != ValueForm::Prefixed
             && !is_annotated(value)
+            && !(self.tag(node).value == ValueForm::NumberOrString && is_unusual_integer(value))
     }
 
     /// Writes the next part of a value that is written in parts, from byte `at` on. Returns the
@@ -62,9 +64,13 @@ impl NodeWriter<'_> {
             (LongValue::Any(_), _) | (_, ValueForm::Plain) => {
                 out.extend_from_slice(part.as_bytes())
             }
-            (_, ValueForm::Escaped | ValueForm::Prefixed | ValueForm::SchemaFormat) => {
-                push_text(out, part)
-            }
+            (
+                _,
+                ValueForm::Escaped
+                | ValueForm::NumberOrString
+                | ValueForm::Prefixed
+                | ValueForm::SchemaFormat,
+            ) => push_text(out, part),
         }
         if end < text.len() {
             return Some(end);

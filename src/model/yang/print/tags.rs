@@ -79,6 +79,8 @@ pub(super) enum ValueForm {
     Plain,
     /// The value is escaped.
     Escaped,
+    /// Like `Escaped`, but a string that looks like a number needs a declaration.
+    NumberOrString,
     /// The value is written with prefixes, which are declared on the element.
     Prefixed,
     /// The `format` of a schema (RFC 6022). Controllers compare its text with `yang`, so this
@@ -151,6 +153,8 @@ fn tag(schema: &Schema, node: &SchemaNode, has_origin: bool) -> Tag {
 fn value_of(schema: &Schema, type_id: TypeId) -> ValueForm {
     if schema.needs_prefixes(type_id) {
         ValueForm::Prefixed
+    } else if schema.has_numbers_and_strings(type_id) {
+        ValueForm::NumberOrString
     } else if is_plain(schema, type_id) {
         ValueForm::Plain
     } else {

@@ -1,14 +1,17 @@
 //! Schema mount with shared schemas (RFC 8528).
 //!
 //! The nodes of mounted modules are copied below each mount point, and are ordinary nodes from then on. Only
-//! the root of their expressions differs (`xpath/syntax/mounted.rs`).
+//! the root of their expressions and instance-identifiers differs (`xpath/syntax/mounted.rs`,
+//! `xpath/evaluate/identifiers.rs`).
 
-use super::{Module, ModuleId, NodeId, Schema};
+use super::{Module, ModuleId, NodeId, Schema, Type};
 use crate::base::ids::Digest;
 use crate::yang::libyang::CompileOptions;
+use crate::yang::xpath::syntax::mounted::{ParentReference, parent_reference};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 
 /// The module that defines mount points.
 pub const MODULE: &str = "ietf-yang-schema-mount";
@@ -32,6 +35,18 @@ pub(crate) struct MountedSchema {
     pub(crate) implemented: BTreeSet<ModuleId>,
     /// These, and all that they import.
     pub(crate) reached: BTreeSet<ModuleId>,
+    #[serde(skip)]
+    references: OnceLock<Vec<ParentReference>>,
+}
+
+impl MountedSchema {
+    /// Returns the parent references. They are parsed at the first call.
+    pub(in crate::yang) fn parent_references(&self, schema: &Schema) -> &[ParentReference] {
+        self.references.get_or_init(|| {
+            let texts = self.choice.parent_references.iter();
+            texts.filter_map(|text| parent_reference(schema, text).ok()).collect()
+        })
+    }
 }
 
 /// The mounted schemas of a schema.
@@ -42,6 +57,9 @@ pub(crate) struct Mounts {
     pub(crate) roots: BTreeMap<NodeId, usize>,
     /// The modules that only mounted schemas need.
     pub(crate) not_at_top: BTreeSet<ModuleId>,
+    /// The result of `identifier_leafs`.
+    #[serde(skip)]
+    identifiers: OnceLock<Vec<NodeId>>,
 }
 
 impl Mounts {
@@ -80,6 +98,7 @@ impl Mounts {
                 choice: choice.clone(),
                 reached: with_imports(&implemented),
                 implemented,
+                references: OnceLock::new(),
             }
         });
         let schemas: Vec<_> = schemas.collect();
@@ -91,7 +110,7 @@ impl Mounts {
                     & &ids(&|_| true)
             }
         };
-        Self { schemas, roots: BTreeMap::new(), not_at_top }
+        Self { schemas, roots: BTreeMap::new(), not_at_top, identifiers: OnceLock::new() }
     }
 
     /// Returns whether a mounted schema, or the top-level one, has the nodes of a module.
@@ -111,6 +130,21 @@ impl Mounts {
         let (root, at) =
             schema.ancestors(node).chain([node]).find_map(|id| self.roots.get_key_value(&id))?;
         schema.node(*root).parent.zip(self.schemas.get(*at))
+    }
+
+    /// Returns the mounted leafs and leaf-lists of the configuration that can have an
+    /// instance-identifier with `require-instance`.
+    pub(in crate::yang) fn identifier_leafs(&self, schema: &Schema) -> &[NodeId] {
+        self.identifiers.get_or_init(|| {
+            let is_identifier =
+                |info: &Type| matches!(info, Type::InstanceIdentifier { require_instance: true });
+            let is_wanted = |id: &NodeId| {
+                self.enclosing(schema, *id).is_some()
+                    && schema.node(*id).config
+                    && schema.type_of(*id).is_some_and(|own| schema.has_member(own, &is_identifier))
+            };
+            (0..).map(NodeId).take(schema.nodes.len()).filter(is_wanted).collect()
+        })
     }
 
     /// Returns a digest of nodes that also covers the parent references.
@@ -136,9 +170,9 @@ impl Mounts {
                 ));
             }
             for text in parent_references {
-                crate::yang::xpath::syntax::mounted::parent_reference(schema, text).map_err(
-                    |why| format!("the parent reference \"{text}\" cannot be used: {why}"),
-                )?;
+                parent_reference(schema, text).map_err(|why| {
+                    format!("the parent reference \"{text}\" cannot be used: {why}")
+                })?;
             }
         }
         Ok(())

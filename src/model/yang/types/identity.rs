@@ -50,7 +50,7 @@ impl Schema {
             Some(namespace) => {
                 self.module_by_namespace(namespace).ok_or_else(|| self.no_module(namespace))
             }
-            None if prefix.is_empty() => Ok(scope.module),
+            None if prefix.is_empty() => Ok(self.node(scope.node).module),
             None => Err(
                 match self.modules.iter().find(|it| {
                     *it.name == *prefix && self.module_by_namespace(&it.namespace).is_none()

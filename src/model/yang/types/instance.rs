@@ -1,4 +1,7 @@
 //! Values of type instance-identifier (RFC 7950, 9.13) and node-instance-identifier (RFC 8341).
+//!
+//! In a mounted leaf, they begin at the mount point, or follow a parent reference (RFC 8528, 4). Stored
+//! configuration can also have any other path from the top level.
 
 use super::{ModuleNames, Strictness, ValueError, ValueScope};
 use crate::base::limits::DEPTH_MAX;
@@ -59,6 +62,12 @@ impl Schema {
             return Ok(Text::new_static("/"));
         }
         let steps = self.instance_steps(text, keys, scope)?;
+        let may_be_stored = scope.strictness == Strictness::Stored && self.node(scope.node).config;
+        if !may_be_stored && self.leaves_mount(scope.node, &steps) {
+            let error = "must begin at the mount point, or follow a parent reference";
+            return Err(ValueError::about(text, error));
+        }
+
         let mut canonical = String::with_capacity(text.len());
         for step in &steps {
             push_name(
@@ -87,13 +96,36 @@ impl Schema {
         Ok(Text::from(canonical))
     }
 
-    /// Returns the path of the node that a canonical instance-identifier names. `leaf` is the leaf
-    /// that contains it.
+    /// Returns whether a path in `leaf` names a node that its mounted schema cannot reach.
+    fn leaves_mount(&self, leaf: NodeId, steps: &[IdentifierStep]) -> bool {
+        let Some((_, mount)) = self.mounts.enclosing(self, leaf) else { return false };
+        let nodes = || steps.iter().map(|step| step.node);
+
+        let begins_at_top = nodes().next().is_some_and(|first| self.node(first).parent.is_none());
+        let mut references = mount.parent_references(self).iter();
+        begins_at_top && !references.any(|reference| reference.agrees_with(nodes()))
+    }
+
+    /// Returns the steps to the node that a canonical instance-identifier names. `leaf` is the leaf
+    /// that contains it. The first step is a child of its mount point, or else a top-level node.
     pub(crate) fn instance_path(&self, leaf: NodeId, value: &str) -> Option<InstancePath> {
-        let module = self.node(leaf).module;
-        let prefixes = ModuleNames { schema: self, default: module };
-        let scope = ValueScope { prefixes: &prefixes, module, strictness: Strictness::Written };
-        let steps = self.instance_steps(value, KeyPredicates::Required, scope).ok()?;
+        let point = self.mounts.enclosing(self, leaf).map(|(point, _)| point);
+        let inside = point.and_then(|_| self.instance_path_from(point, leaf, value));
+        inside.or_else(|| self.instance_path_from(None, leaf, value))
+    }
+
+    /// Like `instance_path`, but only from the mount point `start`. `None` is the top level.
+    pub(crate) fn instance_path_from(
+        &self,
+        start: Option<NodeId>,
+        leaf: NodeId,
+        value: &str,
+    ) -> Option<InstancePath> {
+        let prefixes = ModuleNames { schema: self, default: self.node(leaf).module };
+        let scope = ValueScope { prefixes: &prefixes, node: leaf, strictness: Strictness::Written };
+        let mut parser = InstanceParser::new(self, start, value, scope);
+
+        let steps = parser.path(KeyPredicates::Required).ok()?;
         let steps = steps.into_iter().map(|IdentifierStep { node, predicates }| {
             let mut keys = Vec::new();
             for predicate in predicates {
@@ -119,9 +151,8 @@ impl Schema {
         if value == "/" {
             return Some(path);
         }
-        let module = self.node(leaf).module;
-        let prefixes = ModuleNames { schema: self, default: module };
-        let scope = ValueScope { prefixes: &prefixes, module, strictness: Strictness::Written };
+        let prefixes = ModuleNames { schema: self, default: self.node(leaf).module };
+        let scope = ValueScope { prefixes: &prefixes, node: leaf, strictness: Strictness::Written };
         for step in self.instance_steps(value, KeyPredicates::Optional, scope).ok()? {
             path.nodes.push(step.node);
             for predicate in step.predicates {
@@ -138,24 +169,27 @@ impl Schema {
     }
 
     /// Returns the steps of an instance-identifier, or an error if one of its nodes is not in the
-    /// schema.
+    /// schema. They begin at the mount point of the leaf if they can, and otherwise at the top level.
     pub(super) fn instance_steps(
         &self,
         text: &str,
         keys: KeyPredicates,
         scope: ValueScope<'_>,
     ) -> Result<Vec<IdentifierStep>, ValueError> {
-        let mut reader =
-            InstanceParser { schema: self, text, rest: text, scope, steps: Vec::new() };
-        while !reader.rest.is_empty() {
-            if reader.steps.len() >= DEPTH_MAX {
-                return Err(reader.error("too long"));
-            }
-            reader.step(keys)?;
+        let point = self.mounts.enclosing(self, scope.node).map(|(point, _)| point);
+        let mut parser = InstanceParser::new(self, point, text, scope);
+        let steps = parser.path(keys);
+        if steps.is_ok() || point.is_none() {
+            return steps;
         }
-        match reader.steps.is_empty() {
-            true => Err(reader.error("empty")),
-            false => Ok(reader.steps),
+
+        // Of two errors, the one behind more known nodes is the one that the user has made.
+        let mut from_top = InstanceParser::new(self, None, text, scope);
+        let top_steps = from_top.path(keys);
+        if top_steps.is_ok() || from_top.known_nodes > parser.known_nodes {
+            top_steps
+        } else {
+            steps
         }
     }
 }
@@ -192,13 +226,40 @@ pub(super) fn push_position(out: &mut String, position: u32) {
 /// Parses an instance-identifier from left to right.
 struct InstanceParser<'a> {
     schema: &'a Schema,
+    /// The mount point at which the path begins. `None` is the top level.
+    start: Option<NodeId>,
     text: &'a str,
     rest: &'a str,
     scope: ValueScope<'a>,
     steps: Vec<IdentifierStep>,
+    /// The number of steps whose node was found, even if their predicates are wrong.
+    known_nodes: usize,
 }
 
 impl<'a> InstanceParser<'a> {
+    fn new(
+        schema: &'a Schema,
+        start: Option<NodeId>,
+        text: &'a str,
+        scope: ValueScope<'a>,
+    ) -> Self {
+        Self { schema, start, text, rest: text, scope, steps: Vec::new(), known_nodes: 0 }
+    }
+
+    /// Parses the whole text.
+    fn path(&mut self, keys: KeyPredicates) -> Result<Vec<IdentifierStep>, ValueError> {
+        while !self.rest.is_empty() {
+            if self.steps.len() >= DEPTH_MAX {
+                return Err(self.error("too long"));
+            }
+            self.step(keys)?;
+        }
+        match self.steps.is_empty() {
+            true => Err(self.error("empty")),
+            false => Ok(std::mem::take(&mut self.steps)),
+        }
+    }
+
     fn error(&self, what: &str) -> ValueError {
         ValueError::new(format!("\"{}\" is not an instance-identifier: {what}", self.text))
     }
@@ -206,9 +267,17 @@ impl<'a> InstanceParser<'a> {
     /// Parses `/`, a name and its predicates.
     fn step(&mut self, keys: KeyPredicates) -> Result<(), ValueError> {
         self.expect('/')?;
-        let parent = self.steps.last().map(|step| step.node);
+        let parent = self.steps.last().map(|step| step.node).or(self.start);
         let (prefix, name) = self.name()?;
         let node = self.resolve(parent, prefix, name)?;
+
+        // A mount point can also have children of its own, such as keys.
+        let is_below_point = parent.is_some() && parent == self.start;
+        if is_below_point && !self.schema.mounts.roots.contains_key(&node) {
+            return Err(self.error(&format!("{name} is not a mounted node")));
+        }
+        self.known_nodes += 1;
+
         let mut predicates = Vec::new();
         while self.rest.starts_with('[') {
             predicates.push(self.predicate(node, keys)?);
@@ -240,8 +309,9 @@ impl<'a> InstanceParser<'a> {
         name: &str,
     ) -> Result<NodeId, ValueError> {
         let schema = self.schema;
+        let inherits = self.scope.prefixes.names_inherit() && parent != self.start;
         let module = match (prefix, parent) {
-            ("", Some(parent)) if self.scope.prefixes.names_inherit() => schema.node(parent).module,
+            ("", Some(parent)) if inherits => schema.node(parent).module,
             // ConfD writes no prefixes where a name has only one meaning.
             ("", _) => match schema.children_named(parent, name) {
                 [only] => return Ok(*only),
@@ -350,7 +420,7 @@ impl<'a> InstanceParser<'a> {
         self.rest = rest;
         let type_id =
             self.schema.type_of(node).ok_or_else(|| self.error("the node has no value"))?;
-        let scope = ValueScope { module: self.schema.node(node).module, ..self.scope };
+        let scope = ValueScope { node, ..self.scope };
         self.schema.possibly_stored(type_id, value, scope)
     }
 

@@ -3,7 +3,7 @@
 use super::instance::{IdentifierPredicate, KeyPredicates, push_name, push_position, push_value};
 use super::xpath_names::{PrefixedName, rename};
 use super::{ModuleNames, PrefixSink, Strictness, ValueScope};
-use crate::yang::schema::{ForeignText, ModuleId, NodeId, Schema, Type, TypeId};
+use crate::yang::schema::{ForeignText, NodeId, Schema, Type, TypeId};
 use std::borrow::Cow;
 
 impl Schema {
@@ -17,8 +17,9 @@ impl Schema {
         canonical: &'a str,
         out: &mut dyn PrefixSink,
     ) -> Cow<'a, str> {
+        self.mark_string(node, canonical, out);
         match self.type_of(node) {
-            Some(type_id) => self.lexical_value(type_id, canonical, self.node(node).module, out),
+            Some(type_id) => self.lexical_value(type_id, canonical, node, out),
             None => Cow::Borrowed(canonical),
         }
     }
@@ -27,7 +28,7 @@ impl Schema {
         &self,
         type_id: TypeId,
         canonical: &'a str,
-        module: ModuleId,
+        node: NodeId,
         out: &mut dyn PrefixSink,
     ) -> Cow<'a, str> {
         match self.type_info(type_id) {
@@ -39,24 +40,15 @@ impl Schema {
                 None => Cow::Borrowed(canonical),
             },
             Type::InstanceIdentifier { .. } => {
-                self.lexical_instance(canonical, KeyPredicates::Required, module, out)
+                self.lexical_instance(canonical, KeyPredicates::Required, node, out)
             }
             Type::Leafref { target_type, .. } => {
-                self.lexical_value(*target_type, canonical, module, out)
+                self.lexical_value(*target_type, canonical, node, out)
             }
-            Type::Union(members) => {
-                let names = ModuleNames { schema: self, default: module };
-                let scope =
-                    ValueScope { prefixes: &names, module, strictness: Strictness::Written };
-                let member = members.iter().find(|member| {
-                    self.canonical_value(**member, canonical, scope)
-                        .is_ok_and(|value| value == canonical)
-                });
-                match member {
-                    Some(member) => self.lexical_value(*member, canonical, module, out),
-                    None => Cow::Borrowed(canonical),
-                }
-            }
+            Type::Union(members) => match self.member_of(node, members, canonical) {
+                Some(member) => self.lexical_value(member, canonical, node, out),
+                None => Cow::Borrowed(canonical),
+            },
             Type::Foreign { text: ForeignText::Xpath, .. } => {
                 let is_name = |name: &PrefixedName<'_>| {
                     let module = self.module_by_name(name.prefix);
@@ -69,7 +61,7 @@ impl Schema {
                 Cow::Owned(rename(canonical, renamed))
             }
             Type::Foreign { text: ForeignText::NodeInstanceIdentifier, .. } => {
-                self.lexical_instance(canonical, KeyPredicates::Optional, module, out)
+                self.lexical_instance(canonical, KeyPredicates::Optional, node, out)
             }
             Type::Foreign {
                 text:
@@ -106,11 +98,11 @@ impl Schema {
         &self,
         canonical: &'a str,
         keys: KeyPredicates,
-        module: ModuleId,
+        node: NodeId,
         out: &mut dyn PrefixSink,
     ) -> Cow<'a, str> {
-        let names = ModuleNames { schema: self, default: module };
-        let scope = ValueScope { prefixes: &names, module, strictness: Strictness::Written };
+        let names = ModuleNames { schema: self, default: self.node(node).module };
+        let scope = ValueScope { prefixes: &names, node, strictness: Strictness::Written };
         let Ok(steps) = self.instance_steps(canonical, keys, scope) else {
             return Cow::Borrowed(canonical);
         };

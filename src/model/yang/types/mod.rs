@@ -17,6 +17,7 @@ pub(super) mod pattern_matcher;
 pub mod prefixes;
 pub mod short_values;
 mod text;
+mod unions;
 pub mod words;
 mod xpath_names;
 pub(crate) mod xsd_regex;
@@ -25,6 +26,7 @@ pub(crate) mod xsd_regex;
 mod tests;
 
 pub(crate) use instance::RulePath;
+pub(super) use number::is_unusual_integer;
 pub use xpath_names::rename_prefixes;
 
 use super::error::{Cause, NOT_VALID, Quote};
@@ -121,9 +123,9 @@ impl ValueError {
 #[derive(Clone, Copy)]
 struct ValueScope<'a> {
     prefixes: &'a dyn PrefixResolver,
-    /// The module of the leaf. Names without a prefix belong to it if there is no default
+    /// The leaf or leaf-list. Names without a prefix belong to its module if there is no default
     /// namespace.
-    module: ModuleId,
+    node: NodeId,
     strictness: Strictness,
 }
 
@@ -162,7 +164,7 @@ impl Schema {
         let info = self.node(node);
         let is_final = !info.config && !self.is_reference(type_id);
         let strictness = if is_final { Strictness::New } else { Strictness::Written };
-        let scope = ValueScope { prefixes, module: info.module, strictness };
+        let scope = ValueScope { prefixes, node, strictness };
         let canonical = self.possibly_stored(type_id, text, scope);
 
         // Clients that were written for a device expect its spelling of a time.
@@ -362,32 +364,6 @@ impl Schema {
 
     fn type_name(&self, type_id: TypeId) -> Option<&str> {
         self.type_names.get(&type_id).map(|name| &**name)
-    }
-
-    fn union_value(
-        &self,
-        type_id: TypeId,
-        members: &[TypeId],
-        text: &str,
-        scope: ValueScope<'_>,
-    ) -> Result<Text, ValueError> {
-        let mut forms = members
-            .iter()
-            .filter_map(|id| Some((*id, self.canonical_value(*id, text, scope).ok()?)));
-        let Some((first, value)) = forms.next() else {
-            return Err(match self.type_name(type_id) {
-                _ if self.may_hold_passwords(type_id) => ValueError::general(text::NOT_A_PASSWORD),
-                Some(name) => ValueError::about(text, format_args!("is not a valid {name}")),
-                None => ValueError::new(format!("no member type of the union accepts \"{text}\"")),
-            });
-        };
-        // If the reference has no instance, a later member gets the text as it is written.
-        let is_open = scope.strictness != Strictness::New
-            && value != text
-            && matches!(self.type_info(first), Type::Leafref { require_instance: true, .. })
-            && !self.needs_prefixes(first)
-            && forms.any(|(_, form)| form == text);
-        Ok(if is_open { Text::new(text) } else { value })
     }
 
     fn foreign_value(

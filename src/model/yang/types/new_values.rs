@@ -6,7 +6,7 @@
 
 use super::{ModuleNames, Strictness, ValueError, ValueScope, text};
 use crate::base::limits::PASSWORD_ROUNDS_MAX;
-use crate::yang::schema::{NodeId, Schema, Type, TypeId};
+use crate::yang::schema::{ForeignText, NodeId, Schema, Type, TypeId};
 use crate::yang::tree::Text;
 
 /// The smallest number of rounds that SHA-crypt allows.
@@ -43,10 +43,18 @@ impl Schema {
     pub(crate) fn has_rules_for_new(&self, node: NodeId) -> bool {
         let nodes = self.with_rules_for_new.get_or_init(|| {
             let ids = (0..).map(NodeId).take(self.nodes.len());
-            let own = ids.filter(|id| self.type_of(*id).is_some_and(|it| self.is_concerned(it)));
+            let own = ids.filter(|id| self.is_leaf_concerned(*id));
             own.flat_map(|id| self.ancestors(id).chain([id])).collect()
         });
         nodes.contains(&node)
+    }
+
+    fn is_leaf_concerned(&self, node: NodeId) -> bool {
+        let Some(type_id) = self.type_of(node) else { return false };
+
+        // A stored path of any type may lead out of its mount point.
+        let is_mounted = self.mounts.enclosing(self, node).is_some();
+        self.is_concerned(type_id) || is_mounted && self.has_member(type_id, &is_path)
     }
 
     fn is_concerned(&self, type_id: TypeId) -> bool {
@@ -118,10 +126,17 @@ impl Schema {
         value: &str,
         strictness: Strictness,
     ) -> Result<Text, ValueError> {
-        let module = self.node(node).module;
-        let prefixes = ModuleNames { schema: self, default: module };
-        self.canonical_value(type_id, value, ValueScope { prefixes: &prefixes, module, strictness })
+        let prefixes = ModuleNames { schema: self, default: self.node(node).module };
+        self.canonical_value(type_id, value, ValueScope { prefixes: &prefixes, node, strictness })
     }
+}
+
+fn is_path(info: &Type) -> bool {
+    matches!(
+        info,
+        Type::InstanceIdentifier { .. }
+            | Type::Foreign { text: ForeignText::NodeInstanceIdentifier, .. }
+    )
 }
 
 /// The pattern of `crypt-hash` checks the rest of the form.

@@ -74,6 +74,18 @@ fn written(digits: &str, value: impl ToSmolStr) -> Text {
     }
 }
 
+/// Returns whether the text is an integer in another form than the canonical one, such as `+20` or `007`.
+pub(in crate::yang) fn is_unusual_integer(text: &str) -> bool {
+    let is_canonical = matches!(
+        text.as_bytes(),
+        [b'0'..=b'9']
+            | [b'-', b'1'..=b'9']
+            | [b'1'..=b'9', .., b'0'..=b'9']
+            | [b'-', b'1'..=b'9', .., b'0'..=b'9']
+    );
+    !is_canonical && is_integer(trimmed(text))
+}
+
 /// Removes the characters around the text that are white space for `isspace` in C.
 fn trimmed(text: &str) -> &str {
     text.trim_matches([' ', '\t', '\n', '\u{b}', '\u{c}', '\r'])

@@ -11,6 +11,7 @@ pub mod inactive_nodes;
 mod index;
 mod index_plan;
 pub(super) mod index_rows;
+mod mounted_paths;
 pub mod operation;
 #[cfg(test)]
 #[allow(clippy::string_slice, reason = "what is drawn is known here")]
@@ -30,6 +31,7 @@ mod values;
 use self::check::check;
 use self::far_reads::{IndexedTree, TrailFollower};
 pub use self::index::Index;
+use self::mounted_paths::check_mounted_paths;
 use self::rules::{RuleSet, ValidationRules};
 use self::touched_rules::Touched;
 pub use self::valid_part::{Removed, ValidPart, valid_part};
@@ -91,7 +93,11 @@ pub fn settle(
     steps: &Steps<'_>,
 ) -> Result<Settled, Stopped> {
     let limit = Limit::new(steps, VALIDATION_ERRORS_MAX);
-    settle_within(schema, before, after, is_explicit, &limit)
+    let settled = settle_within(schema, before, after, is_explicit, &limit)?;
+    let Ok((tree, _)) = &settled else { return Ok(settled) };
+
+    let errors = check_mounted_paths(schema, [&**before.tree, tree], steps)?;
+    Ok(if errors.is_empty() { settled } else { Err(errors) })
 }
 
 /// Returns `after` without the nodes that `settle` would remove. The trees may lack data, so it removes

@@ -184,7 +184,7 @@ impl<'a> Evaluator<'a> {
                 self.holds_at(path, node)
             }
             Type::InstanceIdentifier { require_instance: true } => self.limited(|this| {
-                let found = this.instance(&mut EvaluationFrame::none(), id, value)?;
+                let found = this.instance(&mut EvaluationFrame::none(), node, type_id)?;
                 Ok(found.is_some())
             }),
             Type::Union(members) => {

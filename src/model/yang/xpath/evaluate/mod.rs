@@ -5,6 +5,7 @@ pub(super) mod compare;
 pub(super) mod core_functions;
 pub(super) mod defaults;
 pub(super) mod filter_patterns;
+mod identifiers;
 pub(crate) mod instances;
 pub(super) mod nodes;
 pub(super) mod numbers;
@@ -82,6 +83,8 @@ pub(crate) struct Evaluator<'a> {
     pub(crate) output_of: Option<NodeId>,
     /// True if the tree is an event, in which a notification is stored like a container.
     pub(super) is_event: bool,
+    /// True if not even a stored instance-identifier can lead out of its mounted schema.
+    pub(in crate::yang) confines_stored_paths: bool,
     pub(super) arena: Arena<'a>,
     /// The compiled patterns of the models.
     pub(super) patterns: BTreeMap<String, regex::Regex>,
@@ -155,6 +158,7 @@ impl<'a> Evaluator<'a> {
             reported_nodes: None,
             output_of: None,
             is_event: false,
+            confines_stored_paths: false,
             arena: Arena::new(root),
             patterns: BTreeMap::new(),
             filter_patterns: FilterPatterns::default(),

@@ -1,10 +1,8 @@
 //! The functions of YANG (RFC 7950, 10). Section numbers without a document are those of RFC 7950.
 
 use super::core_functions::FunctionCall;
-use super::nodes::ChildSlot;
-use super::nodes::{Data, ROOT, XpathNode};
-use super::{EvaluationContext, EvaluationError, EvaluationFrame, Evaluator, VisitOutcome};
-use crate::yang::path::{InstanceStep, Selector};
+use super::nodes::{Data, XpathNode};
+use super::{EvaluationContext, EvaluationError, EvaluationFrame};
 use crate::yang::schema::{IdentityId, NodeId, Type};
 use crate::yang::types::xsd_regex;
 use crate::yang::xpath::syntax::ast::Expr;
@@ -56,7 +54,7 @@ impl FunctionCall<'_, '_> {
                 Type::InstanceIdentifier { .. } => {
                     return Ok(self
                         .evaluator
-                        .instance(self.frame, id, value)?
+                        .instance(self.frame, node, at)?
                         .into_iter()
                         .collect());
                 }
@@ -158,63 +156,5 @@ impl<'a> FunctionCall<'_, 'a> {
                 (_, Data::Inner(_) | Data::Value(_) | Data::Text(_) | Data::Opaque) => None,
             }
         }))
-    }
-}
-
-impl Evaluator<'_> {
-    /// Returns the node to which an instance-identifier refers, if it exists.
-    pub(in crate::yang::xpath) fn instance(
-        &mut self,
-        frame: &mut EvaluationFrame,
-        leaf: NodeId,
-        value: &str,
-    ) -> Result<Option<XpathNode>, EvaluationError> {
-        let schema = self.schema;
-        let Some(path) = schema.instance_path(leaf, value) else { return Ok(None) };
-        let mut node = ROOT;
-        for InstanceStep { node: id, selector } in path.0 {
-            let key = match &selector {
-                Selector::None => None,
-                Selector::Keys(values) => Some(schema.list_key(id, values)),
-                Selector::Value(value) => Some(schema.leaf_list_key(id, value)),
-                Selector::Position(_) => return Ok(None),
-            };
-            let child = match self.stored_child(node, id, key.as_ref()) {
-                None => self.default_child(frame, node, id, &selector)?,
-                Some(_) if !self.has_child(node, id)? => None,
-                child => child,
-            };
-            let Some(child) = child else { return Ok(None) };
-            node = child;
-        }
-        Ok(Some(node))
-    }
-
-    /// Returns a child that exists by default.
-    fn default_child(
-        &mut self,
-        frame: &mut EvaluationFrame,
-        node: XpathNode,
-        id: NodeId,
-        selector: &Selector,
-    ) -> Result<Option<XpathNode>, EvaluationError> {
-        let Data::Inner(data) = self.arena.get(node).data else { return Ok(None) };
-        let mut found = None;
-        if data.get(id).is_none() {
-            self.default_instances(
-                frame,
-                ChildSlot { parent: node, data, id },
-                &mut |this, _, child| {
-                    let is_other = matches!((selector, this.arena.get(child).data),
-                    (Selector::Value(value), Data::Value(other)) if value != other);
-                    if is_other {
-                        return Ok(VisitOutcome::DROP);
-                    }
-                    found = Some(child);
-                    Ok(VisitOutcome { keep: true, stop: true })
-                },
-            )?;
-        }
-        Ok(found)
     }
 }

@@ -9,8 +9,13 @@ use crate::yang::schema::{NodeId, Schema};
 use crate::yang::xpath::lookup::plain_paths::only_child;
 use crate::yang::xpath::{ExpressionPrefixes, NameResolution, Unprefixed};
 
-/// A parent reference: each of its steps, with the node that it names.
-pub(in crate::yang) struct ParentReference(Vec<(NodeId, LocationStep)>);
+/// A parent reference.
+pub(in crate::yang) struct ParentReference {
+    /// An absolute path.
+    pub(in crate::yang::xpath) path: CompiledExpression,
+    /// The node that each of its steps names.
+    nodes: Vec<NodeId>,
+}
 
 /// Parses a parent reference. A prefix is the name of a module, or its own prefix.
 pub(in crate::yang) fn parent_reference(
@@ -23,17 +28,18 @@ pub(in crate::yang) fn parent_reference(
     };
     let parsed =
         CompiledExpression::parse(schema, text, names).map_err(|error| error.to_string())?;
-    let Expr::Path(LocationPath { start: Start::Root, steps }) = parsed.root else {
+    let Expr::Path(LocationPath { start: Start::Root, steps }) = &parsed.root else {
         return Err("it must be one absolute path".to_owned());
     };
     let mut node = None;
     let named = (1..).zip(steps).map(|(number, step)| {
         node = only_child(schema, node, &step.test).filter(|_| step.axis == Axis::Child);
-        node.map(|id| (id, step)).ok_or_else(|| {
+        node.ok_or_else(|| {
             format!("step {number} is not the name of one node in the top-level modules")
         })
     });
-    named.collect::<Result<_, _>>().map(ParentReference)
+    let nodes = named.collect::<Result<_, _>>()?;
+    Ok(ParentReference { path: parsed, nodes })
 }
 
 /// Rewrites an expression of `owner`, if that is mounted. `context` is its context node.
@@ -50,11 +56,7 @@ pub(in crate::yang::xpath) fn confine(
     ];
     expr.each_part(&mut |part| {
         let Expr::Path(LocationPath { start: Start::Root, steps }) = part else { return };
-        let references = mount
-            .choice
-            .parent_references
-            .iter()
-            .filter_map(|text| parent_reference(schema, text).ok());
+        let references = mount.parent_references(schema).iter();
         let mut paths: Vec<Expr> =
             references.filter_map(|it| it.restrict(schema, steps.clone(), &up)).collect();
         if paths.is_empty()
@@ -69,15 +71,27 @@ pub(in crate::yang::xpath) fn confine(
 }
 
 impl ParentReference {
+    /// Returns the steps of the path.
+    pub(in crate::yang::xpath) fn steps(&self) -> &[LocationStep] {
+        let Expr::Path(path) = &self.path.root else { return &[] };
+        &path.steps
+    }
+
+    /// Returns whether a path from the top level ends on the way of this reference, or below it.
+    pub(in crate::yang) fn agrees_with(&self, path: impl Iterator<Item = NodeId>) -> bool {
+        self.nodes.iter().zip(path).all(|(own, other)| *own == other)
+    }
+
     /// Returns the path through the top-level data, if it follows this reference. `up` leads to the mount point.
     fn restrict(
-        self,
+        &self,
         schema: &Schema,
         mut steps: Vec<LocationStep>,
         up: &[LocationStep],
     ) -> Option<Expr> {
         steps.first()?;
-        for (step, (id, mut own)) in steps.iter_mut().zip(self.0) {
+        let own_steps = self.nodes.iter().copied().zip(self.steps().iter().cloned());
+        for (step, (id, mut own)) in steps.iter_mut().zip(own_steps) {
             if step.axis != Axis::Child || !step.test.names(schema, id) {
                 return None;
             }

@@ -115,6 +115,34 @@ fn a_firmware_brings_the_models_of_its_predecessor() {
     assert!(saved_files(&agent).is_empty());
 }
 
+/// If the dynamic loader runs the program, it is also started as the child, and ends with the status 127.
+/// That is how qemu-user reports a failed `exec`.
+#[test]
+fn an_image_is_compiled_although_no_child_can_run() {
+    let directory = tempfile::tempdir().unwrap();
+    for (image, range) in [("old", "1..5"), ("new", "1..50")] {
+        let root = directory.path().join(image);
+        for place in ["usr/share/quorate/yang", "etc/quorate", "models"] {
+            fs::create_dir_all(root.join(place)).unwrap();
+        }
+        fs::write(root.join("models/m.yang"), with_range(range)).unwrap();
+        fs::write(
+            root.join("etc/quorate/quorate.toml"),
+            "yang-dirs = ['/models']\nmodules = ['m']",
+        )
+        .unwrap();
+    }
+
+    let maps = fs::read_to_string("/proc/self/maps").unwrap();
+    let loader = maps.split_whitespace().find(|word| word.contains("/ld-")).unwrap();
+    let mut command = Command::new(loader);
+    command.arg(program()).args("models compile --root new --previous old".split(' '));
+    let output = command.current_dir(&directory).output().unwrap();
+
+    assert!(output.status.success(), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("for old."), "{output:?}");
+}
+
 #[test]
 fn a_converter_may_return_an_empty_configuration_as_it_is() {
     let mut agent = updated();

@@ -20,13 +20,15 @@ use rustix::process::{Signal, set_parent_process_death_signal};
 use serde::{Deserialize, Serialize};
 use std::io::{self, BufWriter, ErrorKind, Write};
 use std::os::unix::process::ExitStatusExt;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, Command, ExitStatus, Output, Stdio};
 
 /// The hidden subcommand that the child runs.
 pub(crate) const COMMAND: &str = "try-models";
 
 /// Both Rust and libyang begin their message like this if they get no memory.
 const NO_MEMORY: &str = "memory allocation";
+
+const CANNOT_START: &str = "cannot start a child process";
 
 /// The signals of a crash. Any other signal comes from outside.
 const CRASH_SIGNALS: [Signal; 5] =
@@ -100,7 +102,8 @@ pub(in crate::daemon) fn compile_texts(
     key: &CompilationKey,
     memory_bytes: u64,
 ) -> anyhow::Result<Vec<u8>> {
-    let running = match start(child()) {
+    // The texts are gone once they are sent, so it must be known beforehand that the child can run.
+    let running = match check_start(child()).and_then(|()| start(&mut child())) {
         Ok(running) => running,
         Err(error) if error.kind() == ErrorKind::OutOfMemory => {
             return Err(InsufficientMemory::for_stored_data(memory_bytes).into());
@@ -175,15 +178,41 @@ fn compile_in_child(child: Command, options: &CompileOptions) -> anyhow::Result<
     run_task(child, ChildTask::Try(options.clone()))
 }
 
-fn run_task(child: Command, task: ChildTask) -> anyhow::Result<ChildOutcome> {
-    match start(child) {
-        Err(error) if error.kind() == ErrorKind::OutOfMemory => Ok(ChildOutcome::NoMemory),
-        running => outcome_of(running.context("cannot start a child process")?, task),
+fn run_task(mut child: Command, task: ChildTask) -> anyhow::Result<ChildOutcome> {
+    let outcome = match start(&mut child) {
+        Err(error) if error.kind() == ErrorKind::OutOfMemory => ChildOutcome::NoMemory,
+        running => outcome_of(running.context(CANNOT_START)?, task)?,
+    };
+    if !matches!(outcome, ChildOutcome::Refused(_) | ChildOutcome::Crashed(_)) {
+        return Ok(outcome);
+    }
+
+    match check_start(child) {
+        Err(error) if error.kind() != ErrorKind::OutOfMemory => Err(error).context(CANNOT_START),
+        Ok(()) | Err(_) => Ok(outcome),
     }
 }
 
-fn start(mut child: Command) -> io::Result<Child> {
+fn start(child: &mut Command) -> io::Result<Child> {
     child.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()
+}
+
+/// Checks that the program of the child runs at all. A successful `spawn` does not show that: under
+/// qemu-user, a failed `exec` is only the exit status 127, and the dynamic loader can fail, too.
+fn check_start(mut child: Command) -> io::Result<()> {
+    let output = child.arg("--help").stdin(Stdio::null()).output()?;
+    if output.status.success() {
+        Ok(())
+    } else if lacks_memory(&output) {
+        Err(ErrorKind::OutOfMemory.into())
+    } else {
+        Err(io::Error::other(format!("it has ended at once ({})", output.status)))
+    }
+}
+
+fn lacks_memory(output: &Output) -> bool {
+    let is_killed = output.status.signal() == Some(Signal::KILL.as_raw());
+    is_killed || String::from_utf8_lossy(&output.stderr).to_lowercase().contains(NO_MEMORY)
 }
 
 fn outcome_of(mut child: Child, task: ChildTask) -> anyhow::Result<ChildOutcome> {
@@ -198,10 +227,9 @@ fn outcome_of(mut child: Child, task: ChildTask) -> anyhow::Result<ChildOutcome>
 
     let output = starvation::wait_with_output(child).context("cannot read its output")?;
     let message = String::from_utf8_lossy(&output.stderr);
-    let is_killed = output.status.signal() == Some(Signal::KILL.as_raw());
     Ok(match output.status {
         status if status.success() => ChildOutcome::Passed(output.stdout),
-        _ if is_killed || message.to_lowercase().contains(NO_MEMORY) => ChildOutcome::NoMemory,
+        _ if lacks_memory(&output) => ChildOutcome::NoMemory,
         status if is_crash(status) => ChildOutcome::Crashed(status),
         status if status.signal().is_some() => {
             anyhow::bail!("the child process was stopped: {status}")
@@ -379,6 +407,15 @@ mod tests {
             let found: String =
                 needed_features(&all, &passes).into_iter().map(|(_, name)| name).collect();
             assert_eq!(found, expected, "{enough:?}");
+        }
+    }
+
+    #[test]
+    fn a_child_that_cannot_run_says_nothing_about_the_models() {
+        for script in ["exit 127", "echo no loader >&2; exit 255", "kill -SEGV $$"] {
+            let mut child = Command::new("sh");
+            child.args(["-c", script]);
+            assert!(compile_in_child(child, &CompileOptions::default()).is_err(), "{script}");
         }
     }
 

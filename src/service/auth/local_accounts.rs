@@ -236,6 +236,13 @@ fn query_name_service(uid: u32, gid: u32) -> io::Result<Identity> {
 
 /// Runs a program and returns its output. Kills it if it is silent for `read_timeout`.
 fn output_of(program: &str, arguments: &[&str], read_timeout: Duration) -> io::Result<String> {
+    // Under qemu-user, `spawn` does not report that a program is missing.
+    if let Some(path) = std::env::var_os("PATH")
+        && !std::env::split_paths(&path).any(|directory| directory.join(program).exists())
+    {
+        return Err(io::ErrorKind::NotFound.into());
+    }
+
     // Unlike a pipe, a socket can have a timeout.
     let (reader, writer) = std::os::unix::net::UnixStream::pair()?;
     reader.set_read_timeout(Some(read_timeout))?;
@@ -360,6 +367,9 @@ mod tests {
         assert!(output_of("sleep", &["600"], Duration::from_millis(10)).is_err());
         assert!(output_of("yes", &[], LOOKUP_TIMEOUT).is_err());
         assert!(output_of("false", &[], LOOKUP_TIMEOUT).is_err());
+
+        let missing = output_of("no-such-program", &[], LOOKUP_TIMEOUT).unwrap_err();
+        assert_eq!(missing.kind(), std::io::ErrorKind::NotFound);
     }
 
     #[test]

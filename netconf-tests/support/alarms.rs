@@ -50,6 +50,6 @@ fn matches(pattern: &str, text: &str) -> bool {
 /// Waits until the agent reports a second cluster, with a remedy that ends in this way.
 #[track_caller]
 pub(crate) fn await_second_cluster(agent: &Agent, step: &str) {
-    let text = format!("critical cluster: A second cluster runs at *\n*\n* {step}");
+    let text = format!("critical cluster: * keeps its own data.\n*\n* {step}");
     await_alarm(agent, "second-cluster", &text);
 }

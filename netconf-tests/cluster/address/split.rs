@@ -35,6 +35,13 @@ fn only_one_of_two_clusters_keeps_the_address_when_they_meet() {
     }
     await_holders(&site, &[0]);
 
+    // The leader that yields the address does not blame its `quorate attend`.
+    let alarms = eventually("a split that has lasted longer than a failover", || {
+        let alarms = site.cluster.nodes[2].try_status()?["alarm"].take();
+        (alarms[0]["age"].as_u64()? >= 7).then_some(alarms)
+    });
+    assert!(!alarms.to_string().contains("attend"), "{alarms}");
+
     // The others no longer connect to a member that they have removed.
     site.bridge.network.isolate(&[2]);
     site.cluster.nodes[0].cluster_command(&["remove", "node-2"]);

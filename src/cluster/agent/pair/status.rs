@@ -82,7 +82,12 @@ impl PairController {
         let is_reachable = |partner: &Incarnation| {
             peers.reaches(core, *partner) && !self.failover.is_in_progress()
         };
-        let partner = self.partner.filter(is_reachable).ok_or(FailoverObstacle::NoPartner)?;
+        let Some(partner) = self.partner.filter(is_reachable) else {
+            if core.info.foreign_members.has_recent(core.now.monotonic) {
+                return Err(FailoverObstacle::SecondCluster);
+            }
+            return Err(FailoverObstacle::NoPartner);
+        };
         let own = core.parameters.incarnation;
         if let Some(learner) = core.node.conf_state().learners.first() {
             let card = if *learner == own {

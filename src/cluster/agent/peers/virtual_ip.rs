@@ -36,6 +36,8 @@ pub(in crate::agent) struct VirtualIpState {
     is_uncontested: bool,
     /// The last time at which this member yielded the addresses to the other side of a split.
     yielded_at: Option<Timestamp>,
+    /// True if it has yielded them at the last request for a permit.
+    is_yielded: bool,
     /// Since when all reports have said that the addresses are set.
     held_since: Option<Timestamp>,
     /// The time of the last report that said that the addresses are set.
@@ -60,6 +62,7 @@ impl VirtualIpState {
             configured: report.configured.clone().unwrap_or_default(),
             can_hold: leads && is_able,
             held_since: self.held_since,
+            is_yielded: self.is_yielded,
             hardware: None,
         }
     }
@@ -76,10 +79,11 @@ impl VirtualIpState {
     }
 
     /// Returns whether this member has no addresses that it could set, or has led without them for
-    /// longer than any failover takes.
+    /// longer than any failover takes. The time in which the other side of a split has them does not count.
     pub(super) fn is_missing_addresses(&self, core: &Core) -> bool {
         let claim = self.claim(true);
-        let unheld_ms = core.now.monotonic.ms_since(self.held_at.max(core.head.elected_at()));
+        let last_held = self.held_at.max(self.yielded_at.unwrap_or_default());
+        let unheld_ms = core.now.monotonic.ms_since(last_held.max(core.head.elected_at()));
         let is_overdue =
             core.node.is_leader() && unheld_ms >= UNGATED_EXPIRY_MS + ADDRESS_MISSED_MS;
 
@@ -257,7 +261,8 @@ fn update_address_yield(core: &Core, peers: &mut Peers, pair: &PairController) -
         partner < core.parameters.incarnation && peers.reaches(core, partner)
     };
     let partner_keeps = pair.is_split() && pair.partner_in_pair(core).is_some_and(is_older);
-    if partner_keeps || core.info.foreign_members.has_vip_holder(now) {
+    peers.virtual_ip.is_yielded = partner_keeps || core.info.foreign_members.has_vip_holder(now);
+    if peers.virtual_ip.is_yielded {
         peers.virtual_ip.yielded_at = Some(now);
     }
 

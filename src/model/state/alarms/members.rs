@@ -5,6 +5,7 @@ use super::{CLUSTER, NodeAlarm, POLICY_NEEDS_MEMBER, duration};
 use crate::base::advice::{shell_flag, shell_operand};
 use crate::base::cluster::policy::Policy;
 use crate::base::limits::ALARM_LAG_ENTRIES;
+use crate::state::cluster::pair::PairState;
 use crate::state::view::{ClusterState, MemberState, NodePhase};
 
 pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {
@@ -20,8 +21,8 @@ pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {
     let mut all: Vec<NodeAlarm> = of_cluster.iter().filter_map(|check| check(state)).collect();
     all.extend(super::models::differ(state));
     all.extend(super::models::blocked(state));
-    // The alarms no-partner and fence-lied have the advice for a pair.
-    if !state.pair_in_force().is_some_and(|pair| pair.is_partner_missing() || pair.is_split) {
+    // The alarms no-partner, second-cluster and fence-lied have the advice for a pair.
+    if !state.pair_in_force().is_some_and(PairState::is_apart) {
         all.extend(without_contact(state).map(|member| silent(state, member)));
     }
     for member in &state.members {

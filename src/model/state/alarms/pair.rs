@@ -6,6 +6,7 @@ use crate::state::cluster::pair::{CardRole, FailoverObstacle, PairState};
 use crate::state::view::{ClusterState, MemberState, NodePhase};
 
 const TEST_FENCE: &str = "quorate cluster test-fence --yes";
+const SEE_SECOND_CLUSTER: &str = "See the alarm second-cluster.";
 
 pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {
     // A card without data, or a quarantined one, has the alarm of its phase.
@@ -26,6 +27,11 @@ pub(super) fn no_majority(state: &ClusterState) -> Option<NodeAlarm> {
         let remedy =
             "Wait: this card serves when it has met its partner, or has waited long enough.";
         return Some(Critical.alarm("no-majority", &state.node_name, cause, remedy));
+    }
+
+    if pair.has_second_cluster() && pair.role == CardRole::Waiting {
+        let cause = "This card accepts no changes, because the pair is split.";
+        return Some(Critical.alarm("no-majority", &state.node_name, cause, SEE_SECOND_CLUSTER));
     }
 
     let MemberState { name, refused, is_empty, .. } = member(state, pair.partner.as_ref()?)?;
@@ -59,11 +65,39 @@ pub(super) fn no_majority(state: &ClusterState) -> Option<NodeAlarm> {
     Some(NodeAlarm { detail, ..Critical.alarm("no-majority", &state.node_name, cause, remedy) })
 }
 
+/// Returns the sentences that say why the cards are two clusters, as far as this card knows that.
+pub(super) fn split_cause(state: &ClusterState, pair: &PairState) -> String {
+    let partner = pair.partner.as_ref().and_then(|name| member(state, name));
+    let survivor = partner.filter(|partner| state.foreign_members.contains(&partner.address));
+    let reason = match (survivor, &pair.started_without) {
+        (Some(MemberState { name, .. }), _) => {
+            format!("{name} has gone on without this card, and lacks some of its changes")
+        }
+        (None, Some(name)) => {
+            format!("this card has started without {name}, and lacks some of its changes")
+        }
+        (None, None) => {
+            format!("the card at {} has other data", state.foreign_members.join(", "))
+        }
+    };
+
+    let mut cause = format!("The pair is split, because {reason}.");
+    let claim = &state.address_claim;
+    if claim.can_hold && claim.is_yielded && !claim.configured.is_empty() {
+        cause.push_str(" The other card holds the virtual IP.");
+    }
+    cause
+}
+
 fn lone_start(state: &ClusterState, pair: &PairState) -> Option<NodeAlarm> {
     let partner = pair.started_without.as_ref()?;
     let cause = format!(
         "This card has started without {partner}. The last changes of {partner} may be missing."
     );
+    if pair.has_second_cluster() {
+        return Some(Major.alarm("lone-start", &state.node_name, cause, SEE_SECOND_CLUSTER));
+    }
+
     let remedy = format!(
         "Start {partner}. It rejoins by itself if nothing is missing.\n\
          If it is gone for good, check the configuration. Then end the alarm: quorate cluster \
@@ -101,7 +135,7 @@ fn fence_failed(state: &ClusterState, pair: &PairState) -> Option<NodeAlarm> {
     let detail = pair.fence_failure.as_ref()?.to_string();
 
     // The test needs a partner that gives up its vote.
-    let next = if pair.is_partner_missing() || pair.is_split {
+    let next = if pair.is_apart() {
         "Then restart the service quorate-attend.".to_owned()
     } else {
         format!("Then let it reset the partner: {TEST_FENCE}")
@@ -114,7 +148,7 @@ fn fence_failed(state: &ClusterState, pair: &PairState) -> Option<NodeAlarm> {
 }
 
 fn no_partner(state: &ClusterState, pair: &PairState) -> Option<NodeAlarm> {
-    if !pair.is_partner_missing() || !state.foreign_members.is_empty() {
+    if !pair.is_partner_missing() {
         return None;
     }
     let Some(name) = pair.partner.as_deref() else {
@@ -148,7 +182,9 @@ fn no_failover(state: &ClusterState, pair: &PairState) -> Option<NodeAlarm> {
     let obstacle = pair.obstacle.as_ref()?;
     let (severity, remedy) = match obstacle {
         // These have alarms of their own.
-        FailoverObstacle::NoPartner | FailoverObstacle::Split => return None,
+        FailoverObstacle::NoPartner | FailoverObstacle::Split | FailoverObstacle::SecondCluster => {
+            return None;
+        }
         FailoverObstacle::FenceFailed(card) if *card == state.node_name => return None,
         FailoverObstacle::NotArmed(card) if !member(state, card)?.refused.is_empty() => {
             return None;

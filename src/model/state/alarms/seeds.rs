@@ -14,13 +14,21 @@ fn second_cluster(state: &ClusterState) -> Option<NodeAlarm> {
         return None;
     }
 
-    let cause = format!(
-        "A second cluster runs at {} (split brain). Each of the two keeps its own data.",
-        state.foreign_members.join(", ")
-    );
+    let pair = state.pair.as_ref().filter(|pair| pair.has_second_cluster());
+    let (split, loser) = match pair {
+        Some(pair) => (super::pair::split_cause(state, pair), "the card"),
+        None => {
+            let addresses = state.foreign_members.join(", ");
+            (format!("A second cluster runs at {addresses} (split brain)."), "each member")
+        }
+    };
+    let takes_remote_request = state.seed_count > 0 && state.phase != NodePhase::Quarantined;
+    let remotely = if takes_remote_request { ", call the operation rejoin, or run" } else { "" };
+
+    let cause = format!("{split} Each of the two keeps its own data.");
     let remedy = format!(
         "Compare them, and decide which data count: man quorate-lost-majority\n\
-         On each member whose data you give up: {}",
+         On {loser} whose data you give up{remotely}: {}",
         rejoin_advice(state)
     );
     Some(Critical.alarm(SECOND_CLUSTER, CLUSTER, cause, remedy))

@@ -12,6 +12,7 @@ use crate::base::limits::ALARM_LAG_ENTRIES;
 use crate::base::time::WallTime;
 use crate::request::access::Enforcement;
 use crate::state::cluster::pair::{CardRole, FailoverObstacle, PairState};
+use crate::state::cluster::split::AddressClaim;
 use crate::state::view::Repairs;
 use crate::state::view::member_info::MemberInfo;
 use crate::state::view::{
@@ -172,6 +173,34 @@ fn pair_situations() -> Vec<Situation> {
     ]
 }
 
+fn second_cluster_situations() -> Vec<Situation> {
+    let card = || active_card(Some(FailoverObstacle::SecondCluster));
+    let with = |members, pair| ClusterState {
+        pair: Some(pair),
+        seed_count: 2,
+        foreign_members: vec![member("n2").address],
+        ..state(members)
+    };
+    let both = || vec![own("n1"), silent("n2")];
+
+    let address_claim = AddressClaim {
+        configured: "192.0.2.1/24".to_owned(),
+        can_hold: true,
+        is_yielded: true,
+        ..AddressClaim::default()
+    };
+    let survivor = || PairState { partner: None, ..card() };
+    let lone = PairState { started_without: Some("n2".into()), ..survivor() };
+    let waiting = PairState { role: CardRole::Waiting, active: None, ..card() };
+
+    vec![
+        ("a card with the older data that has started alone", with(vec![own("n1")], lone)),
+        ("the same after a takeover", with(vec![own("n1")], survivor())),
+        ("its partner that has returned", ClusterState { address_claim, ..with(both(), card()) }),
+        ("the same without a leader", ClusterState { leader: None, ..with(both(), waiting) }),
+    ]
+}
+
 fn offer(loss: Option<&str>) -> Option<ModelOffer> {
     let prospect =
         SwitchForecast { is_known: true, loss: loss.map(str::to_owned), ..Default::default() };
@@ -243,6 +272,7 @@ fn validator(is_released: bool) -> ValidatorState {
 
 fn all_situations() -> Vec<(&'static str, Vec<NodeAlarm>)> {
     let states = node_situations().into_iter().chain(member_situations()).chain(pair_situations());
+    let states = states.chain(second_cluster_situations());
     let of_clock = |state: &ClusterState| super::clocks::ClockOffsets::default().alarm(state);
     let states = states.map(|(name, state)| {
         (name, [alarms(&state, &[]), Vec::from_iter(of_clock(&state))].concat())

@@ -53,7 +53,10 @@ pub enum FailoverObstacle {
     NoPartner,
     /// The partner is connected, but does not report as a card of a pair.
     PartnerIsNoPair,
+    /// A fence has lied, and both cards lead the same lineage.
     Split,
+    /// The other card runs with data of its own, in another lineage.
+    SecondCluster,
     /// The card catches up, stops, has a full disk or the role learner, or is fenced for a test.
     NoVote(SmolStr),
     /// The card has given up its vote for its disk, which is not full now.
@@ -83,6 +86,16 @@ impl PairState {
 
     pub(crate) fn is_partner_missing(&self) -> bool {
         self.obstacle == Some(FailoverObstacle::NoPartner)
+    }
+
+    /// Returns whether the other card runs with data of its own, in another lineage.
+    pub(crate) fn has_second_cluster(&self) -> bool {
+        self.obstacle == Some(FailoverObstacle::SecondCluster)
+    }
+
+    /// Returns whether the cards do not work together, because one is missing or the pair is split.
+    pub(crate) fn is_apart(&self) -> bool {
+        self.is_partner_missing() || self.is_split || self.has_second_cluster()
     }
 
     /// Returns whether the fence runs, or is about to run.
@@ -136,6 +149,7 @@ impl fmt::Display for FailoverObstacle {
             Self::PartnerIsNoPair => f.write_str("the partner does not act as a card of a pair"),
             Self::FullySynchronous => f.write_str("the policy fully-synchronous needs both cards"),
             Self::Split => f.write_str("split brain, both cards are active"),
+            Self::SecondCluster => f.write_str("the pair is split, and each card has its own data"),
             Self::Stopping(card) => write!(f, "{card} is stopping"),
             Self::NoVote(card) => write!(f, "{card} has no vote"),
             Self::SlowDisk(card) => write!(f, "{card} has no vote: its disk is slow, or was full"),

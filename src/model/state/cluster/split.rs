@@ -33,6 +33,8 @@ pub struct AddressClaim {
     /// True if the member leads, and is able to set them.
     pub can_hold: bool,
     pub held_since: Option<Timestamp>,
+    /// True while the member leaves the addresses to the other side of a split.
+    pub is_yielded: bool,
     /// Set if the member may share its hardware with the other cluster, as it shares an address.
     pub hardware: Option<HardwareClaim>,
 }

@@ -17,6 +17,7 @@ mod linked;
 mod listening;
 mod logins;
 mod notifications;
+mod odd_values;
 mod operational;
 mod operations;
 mod order;

@@ -181,7 +181,7 @@ fn a_long_entry_at_the_top_has_one_origin_and_a_reported_case_replaces_the_confi
 
 #[test]
 #[ignore = "slow"]
-fn an_invalid_value_costs_only_its_entry_and_the_provider_is_told() {
+fn an_invalid_value_costs_only_itself_and_the_provider_is_told() {
     let counters = |name: &str, value: Value| json!({ "keys": { "name": name }, "value": value });
     for (path, filter, data, expected, told) in [
         (
@@ -195,7 +195,7 @@ fn an_invalid_value_costs_only_its_entry_and_the_provider_is_told() {
             "/box:health",
             "health",
             json!({ "sensor": [{ "id": 1, "value": "hot" }, { "id": 2 }], "load": 300 }),
-            "health{sensor{id=2}}",
+            "health{sensor{id=1} sensor{id=2}}",
             "2 faults",
         ),
         (
@@ -230,7 +230,7 @@ fn an_invalid_entry_takes_its_marks_with_it_but_no_earlier_part() {
     send_part(&mut ports, &read, json!([{ "name": "b", "@mtu": no, "up": true }]));
     ports.answer(
         &read,
-        json!({ "data": [{ "name": "z" }, { "@": no }, { "name": "a", "@": no, "up": 3 }] }),
+        json!({ "data": [{ "name": "z" }, { "@": no }, { "name": "a", "@": no, "@up": no }] }),
     );
     has_data(
         &session.reply(),

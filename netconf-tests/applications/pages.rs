@@ -128,8 +128,8 @@ fn a_link_names_no_hidden_entry_and_promises_none() {
 fn invalid_entries_neither_end_the_list_nor_stop_the_reader() {
     let agent = agent();
     let _reads = serve(&agent, SENSOR, |read| {
-        let value = |id| if (3..=5).contains(&id) { json!("hot") } else { json!(1) };
-        falling(6, read).map(|id| json!({ "id": id, "value": value(id) })).collect()
+        let member = |id| if (3..=5).contains(&id) { "@" } else { "value" };
+        falling(6, read).map(|id| json!({ "id": id, member(id): 1 })).collect()
     });
     let client = Client::at(&agent);
 
@@ -160,7 +160,7 @@ fn a_provider_that_goes_in_circles_is_given_up() {
     // Each entry is invalid, and the last one of a piece is 0 and 1 in turn.
     let reads = serve(&agent, SENSOR, |read| {
         let mut entries = vec![json!(0); read["limit"].as_u64().unwrap() as usize - 1];
-        entries.push(json!({ "id": u8::from(read["after"]["id"] == 0), "value": "hot" }));
+        entries.push(json!({ "id": u8::from(read["after"]["id"] == 0), "@": 1 }));
         entries
     });
     check_refused(&Client::at(&agent), "limit=1", "has not continued after");

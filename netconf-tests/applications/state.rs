@@ -90,9 +90,8 @@ fn missing_state_is_always_reported() {
     has(&get(&mut session, "health"), "", None);
     let mut sensors = provider(&agent, "sensors", json!({ "path": SENSOR }));
     for (data, reason) in [
-        (json!([{ "id": 1, "value": "hot" }]), "/box:health/sensor[id='1']/value"),
-        (json!([{ "id": 1, "colour": 1 }]), "no node colour"),
-        (json!([{ "value": 1 }]), "the key id is missing"),
+        (json!([7]), "expected an object"),
+        (json!([{ "id": 1, "@": {} }]), "state and keys have none"),
         (json!([{ "id": 1 }, { "id": "01" }]), "more than once"),
         (json!({ "id": 1 }), "expected an array"),
     ] {
@@ -248,7 +247,7 @@ fn access_rules_hide_state_and_its_failures() {
     }
     was_not_asked(&mut load);
     send_get(ann, "health{sensor}");
-    provide(&mut sensors, json!([{ "id": 2, "value": "secret" }]));
+    provide(&mut sensors, json!("secret"));
     let reply = ann.reply();
     check_failed(&reply, "quorate applications");
     assert!(!reply.raw.contains("secret"));

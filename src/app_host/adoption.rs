@@ -2,13 +2,15 @@
 
 use super::{Device, Offered, UnconfirmedPush, lock};
 use crate::app_protocol::message::invalid;
-use crate::app_protocol::state::replicated::{decode_copy, encode_copy, nodes_of_copy};
+use crate::app_protocol::state::replicated::{
+    decode_copy, encode_copy, marks_of_copy, nodes_of_copy,
+};
 use crate::app_protocol::state::tree::StateTree;
 use quorate_model::request::error::RequestError;
 use quorate_model::request::filter::demand::is_inside;
 use quorate_model::request::keyed_path::KeyedPath;
 use quorate_model::yang::schema::Schema;
-use quorate_model::yang::tree::Tree;
+use quorate_model::yang::tree::{KeyPath, Tree};
 use std::sync::Arc;
 
 impl Offered {
@@ -29,11 +31,13 @@ impl Offered {
             let adopted = decode_copy(schema, seed, &orphan)
                 .map_err(|why| invalid(format!("the state does not fit the models: {why}")))?;
             let mut merged = StateTree::default();
-            merged.merge(schema, adopted.as_ref());
-            merged.merge(schema, own.root.as_ref());
+            let all = KeyPath::default();
+            merged.update(schema, &all, adopted.as_ref(), &marks_of_copy(schema, &orphan));
+            merged.update(schema, &all, own.root.as_ref(), &own.marks);
 
             let tree = Tree { root: merged.root.clone(), seed };
-            encode_copy(schema, &offers.replicated_states, &tree).map(|copy| (merged, copy))
+            let copy = encode_copy(schema, &offers.replicated_states, &tree, &merged.marks);
+            copy.map(|copy| (merged, copy))
         };
         let (merged, copy) = worker.run(&self.name, bytes, merge).await?;
 

@@ -17,7 +17,7 @@ use std::task::Poll;
 pub(crate) struct GatheredState {
     /// One for each source.
     pub(crate) reports: Vec<DeviceReport>,
-    /// The providers of whose answer a part is left out.
+    /// The sources of whose state a part is left out.
     pub(crate) partial: Vec<KeyedPath>,
     /// The nodes of the providers that have answered.
     pub(crate) answered: Vec<NodeId>,
@@ -101,7 +101,12 @@ impl Device {
 
         // A source may have more entries than the request asks for.
         for report in &mut state.reports {
-            report.root = demand.narrow(schema, *seed, report.root.as_ref());
+            *report = report.narrowed(schema, *seed, demand);
+            for node in report.incomplete_nodes(schema, demand).into_iter().filter(needs) {
+                if state.partial.iter().all(|path| path.node != node) {
+                    state.partial.push(KeyedPath::for_node(schema, node));
+                }
+            }
         }
         state
     }

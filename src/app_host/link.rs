@@ -4,13 +4,16 @@ use super::delivery::record::ApplicationRecord;
 use super::output::QueuedMessage;
 use super::progress::Progress;
 use crate::app_protocol::message::{self, ResponseChunk};
+use crate::app_protocol::state::loss::StateLoss;
 use crate::limits::{REPLY_TRANSPORT_MS, REPLY_WAIT_S};
 use crate::runtime::computations::fair_queue::QueuePermit;
 use crate::runtime::lock;
 use quorate_model::api::hook::CallId;
 use quorate_model::request::error::RequestError;
+use quorate_model::yang::schema::NodeId;
 use quorate_model::yang::tree::Tree;
-use std::collections::{BTreeMap, VecDeque};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -32,6 +35,8 @@ struct LinkState {
     open_changes: watch::Sender<VecDeque<OpenChange>>,
     /// The last subscription of which the application was told, if it follows subscribers.
     last_announced: watch::Sender<Option<u64>>,
+    /// The nodes whose invalid state has been logged.
+    logged_losses: Mutex<BTreeSet<Option<NodeId>>>,
 }
 
 #[derive(Default)]
@@ -81,7 +86,15 @@ impl ApplicationLink {
         let (name, responses, open_changes) =
             (name.to_owned(), Mutex::default(), watch::Sender::default());
         let last_announced = watch::Sender::default();
-        Self(Arc::new(LinkState { name, record, outbox, responses, open_changes, last_announced }))
+        Self(Arc::new(LinkState {
+            name,
+            record,
+            outbox,
+            responses,
+            open_changes,
+            last_announced,
+            logged_losses: Mutex::default(),
+        }))
     }
 
     /// Returns the name of the application.
@@ -153,6 +166,21 @@ impl ApplicationLink {
     /// Records the last error, for operators.
     pub(crate) fn set_last_error(&self, text: &str) {
         self.0.record.set_last_error(text);
+    }
+
+    /// Records that a part of the state was left out. Hardware repeats its faults, so the log and
+    /// the application get only the first one of each node. `params` are those of `invalid`.
+    pub(super) fn report_loss(&self, StateLoss { node, reason }: &StateLoss, mut params: Value) {
+        self.set_last_error(reason);
+        if !lock(&self.0.logged_losses).insert(*node) {
+            return;
+        }
+
+        tracing::warn!(application = self.name(), reason, "left out invalid state");
+        if let Some(members) = params.as_object_mut() {
+            members.insert("message".to_owned(), reason.as_str().into());
+        }
+        self.hint("invalid", &params.to_string());
     }
 
     /// Returns the id and the response of a request that the caller sends itself.

@@ -161,6 +161,7 @@ impl Device {
         Ok(Offered {
             device: self.clone(),
             name: name.into(),
+            link: link.clone(),
             offers: Arc::new(offers),
             replicated: Mutex::default(),
         })

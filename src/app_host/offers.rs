@@ -1,15 +1,17 @@
 //! The offers of one connected application, and the state that it pushes.
 
+use super::link::ApplicationLink;
 use super::{Device, DeviceTable, PushedState, UnconfirmedPush, lock};
 use crate::app_protocol::offers::Offers;
+use crate::app_protocol::state::push::{PushedTrees, member_to_adopt, pushed};
 use crate::app_protocol::state::replicated::encode_copy;
 use crate::app_protocol::state::tree::StateTree;
-use crate::app_protocol::state::{PushedTrees, member_to_adopt, pushed};
 use crate::runtime::memory;
 use quorate_model::base::limits::SHORT_MESSAGE_BYTES;
 use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
+use serde_json::json;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -21,6 +23,7 @@ const BYTES_FREED_PER_BYTE_PARSED: usize = 32;
 pub(crate) struct Offered {
     pub(super) device: Device,
     pub(super) name: Arc<str>,
+    pub(super) link: ApplicationLink,
     pub(super) offers: Arc<Offers>,
     /// The replicated state that the application has pushed on this connection. Readers get it
     /// from the agent.
@@ -56,7 +59,8 @@ impl Offered {
                 return Ok((new, None));
             }
             let tree = Tree { root: new.replicated.root.clone(), seed };
-            let copy = encode_copy(schema, &offers.replicated_states, &tree)?;
+            let copy =
+                encode_copy(schema, &offers.replicated_states, &tree, &new.replicated.marks)?;
             Ok((new, Some(copy)))
         };
         let (new, copy) = worker.run(&self.name, bytes, apply).await?;
@@ -80,6 +84,11 @@ impl Offered {
         let old = table.pushed.insert(self.name.to_string(), state);
         self.device.publish_pushed_state(&table);
         drop(table);
+
+        if let Some(loss) = &new.loss {
+            let path = loss.node.map(|node| worker.schema.path_names(node));
+            self.link.report_loss(loss, json!({ "path": path.unwrap_or_default() }));
+        }
 
         // `bytes` does not include the state of an earlier connection.
         if old.as_ref().is_some_and(|old| old.expires.is_some() || bytes > SHORT_MESSAGE_BYTES) {

@@ -3,6 +3,7 @@
 use super::pages::PageRequest;
 use super::provider::ReadError;
 use crate::app_protocol::state::ProvidedState;
+use crate::app_protocol::state::loss::StateLoss;
 use crate::app_protocol::state::paging::{ChunkExtent, EntryCursor, ListChunk};
 use crate::app_protocol::state::tree::size;
 use crate::limits::PROVIDER_CHUNK_ENTRIES_MAX;
@@ -12,11 +13,11 @@ use quorate_model::nacm::readable::Readable;
 use quorate_model::nacm::rights::Rights;
 use quorate_model::request::instances::content_at;
 use quorate_model::state::operational::device::DeviceMarks;
-use quorate_model::yang::build::add_entry;
+use quorate_model::yang::build::{add_entry, position_key};
 use quorate_model::yang::path::{InstancePath, Selector};
 use quorate_model::yang::schema::{NodeId, Schema};
 use quorate_model::yang::tree::{Child, ChildRef, ContainerRef, Key, ListRef, Tree};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// A page while its chunks arrive.
@@ -30,8 +31,10 @@ pub(super) struct PageBuilder {
     pub(super) sought: Option<Key>,
     /// The cursors of `entries`.
     cursors: BTreeSet<EntryCursor>,
+    /// The keys in `entries`, by those in the last chunk. They differ in a list without keys.
+    added: BTreeMap<Key, Key>,
     pub(super) marks: DeviceMarks,
-    pub(super) loss: Option<String>,
+    pub(super) loss: Option<StateLoss>,
     bytes: usize,
     /// The number of readable entries so far, with those before the offset.
     pub(super) seen: usize,
@@ -49,6 +52,7 @@ impl PageBuilder {
             len: 0,
             sought: None,
             cursors: BTreeSet::new(),
+            added: BTreeMap::new(),
             marks: DeviceMarks::default(),
             loss: None,
             bytes: 0,
@@ -110,6 +114,9 @@ impl PageBuilder {
             if self.seen > self.request.offset {
                 add_entry(schema, tree.seed, chunk.list, &mut self.entries, entry.to_owned())
                     .map_err(|_repeated| ReadError::Stuck)?;
+                let has_keys = !schema.keys(chunk.list).is_empty();
+                let own = if has_keys { key.clone() } else { position_key(self.len) };
+                self.added.insert(key.clone(), own);
                 self.len += 1;
                 self.bytes += size(ChildRef::Container(entry)) + cursor.json.len();
                 self.cursors.insert(cursor.clone());
@@ -128,15 +135,13 @@ impl PageBuilder {
 
     /// Adds the error of an answer, and the marks of those of its entries that are in the page.
     pub(super) fn with_notes(mut self, chunk: &ListChunk, state: ProvidedState) -> Self {
-        let Some(Child::List(entries)) = &self.entries else {
-            self.loss = self.loss.or(state.loss);
-            return self;
-        };
-
-        for (path, mark) in &state.report.marks {
-            let key = path.0.get(chunk.parent.0.len()).and_then(|(_, key)| key.as_ref());
-            if key.is_some_and(|key| entries.get(key).is_some()) {
-                self.marks.insert(path.clone(), *mark);
+        let added = std::mem::take(&mut self.added);
+        for (mut path, mark) in state.report.marks {
+            if let Some((_, Some(key))) = path.0.get_mut(chunk.parent.0.len())
+                && let Some(own) = added.get(key)
+            {
+                key.clone_from(own);
+                self.marks.insert(path, mark);
             }
         }
         self.loss = self.loss.or(state.loss);

@@ -180,7 +180,7 @@ impl PagedList {
         let part = match &self.parent {
             Some(parent) if !is_shared => {
                 let page = self.page(worker, reader, parent).await?;
-                return self.finish(worker, parent, page);
+                return Ok(self.finish(worker, parent, page));
             }
             Some(_) => ListPart::All,
             None => ListPart::Beginnings(self.request.limit),
@@ -316,13 +316,11 @@ impl PagedList {
         worker: &StateWorker,
         parent: &InstancePath,
         page: PageBuilder,
-    ) -> Result<(ProvidedState, Option<PageEnd>), FailedProvider> {
+    ) -> (ProvidedState, Option<PageEnd>) {
         let PageBuilder { request, entries, marks, loss, seen, last, has_more, .. } = page;
         let mut root = Container::default();
         if let Some(list) = entries {
             root = rooted(&worker.schema, worker.seed, &parent.0, self.node(), list);
-        } else if let Some(reason) = loss {
-            return Err(self.provider.failure(&ReadError::Invalid(reason)));
         }
 
         let start_after = |(selector, cursor): (Selector, EntryCursor)| match selector {
@@ -334,7 +332,7 @@ impl PagedList {
             count: (!has_more && request.after.is_none()).then_some(seen),
         };
         let report = DeviceReport { root, marks, nodes: vec![self.node()] };
-        Ok((ProvidedState { report, loss, extent: ChunkExtent::default() }, Some(end)))
+        (ProvidedState { report, loss, extent: ChunkExtent::default() }, Some(end))
     }
 }
 

@@ -21,7 +21,7 @@ struct ProgressText {
     waiting: String,
     /// True if `waiting` ends with the note about missing text.
     is_full: bool,
-    /// The digest of all text so far, without white space.
+    /// The digest of all text so far, without white space and control characters.
     digest: Sha256,
 }
 
@@ -69,12 +69,24 @@ impl Progress {
 }
 
 fn digest_words(digest: &mut Sha256, text: &str) {
-    text.split_whitespace().for_each(|word| digest.update(word));
+    // In the output, U+FFFD stands for each character that XML forbids.
+    let is_gap = |character: char| {
+        character.is_whitespace() || matches!(character, ..' ' | '\u{FFFD}'..='\u{FFFF}')
+    };
+    text.split(is_gap).for_each(|word| digest.update(word));
 }
 
 #[cfg(test)]
 mod tests {
     use super::{GAP, PROGRESS_BYTES_MAX, Progress};
+
+    #[test]
+    fn a_repaired_output_repeats_coloured_text() {
+        let progress = Progress::default();
+        progress.add("memory \u{1b}[32mpassed\u{ffff}\n");
+        assert!(progress.is_repeated_by("memory \u{fffd}[32mpassed\u{fffd}"));
+        assert!(!progress.is_repeated_by("memory \u{fffd}[31mfailed"));
+    }
 
     #[test]
     fn text_beyond_the_limit_is_replaced_by_one_note() {

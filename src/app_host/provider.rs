@@ -224,7 +224,7 @@ impl Provider {
         }
     }
 
-    /// Tells the application that the agent has not taken all of an answer.
+    /// Tells the application that the agent has not taken an answer.
     fn notify_invalid(&self, request_id: u64, reason: &str) {
         let path = &self.offer.path.text;
         let params = json!({ "question": request_id, "path": path, "message": reason });
@@ -372,9 +372,8 @@ impl Provider {
         let bytes = answer.instances() * BYTES_PER_INSTANCE;
         let finished = worker.run(name, bytes, |schema| answer.finish(schema)).await;
         let state = finished.map_err(|reason| self.reject(pending.id(), reason))?;
-        if let Some(reason) = &state.loss {
-            self.notify_invalid(pending.id(), reason);
-            self.record_failure(reason);
+        if let Some(loss) = &state.loss {
+            self.link.report_loss(loss, json!({ "question": pending.id(), "path": path.text }));
         }
         Ok(state)
     }

@@ -4,7 +4,7 @@
 
 use super::{GatheredState, StateWorker, lock};
 use crate::app_protocol::state::FailedProvider;
-use crate::app_protocol::state::replicated::{decode_copy, nodes_of_copy};
+use crate::app_protocol::state::replicated::{decode_copy, marks_of_copy, nodes_of_copy};
 use crate::limits::COPY_JOIN_WAIT_MS;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::{clock, memory};
@@ -13,7 +13,7 @@ use quorate_cluster::agent::sharing::{ShareAnswer, ShareRequest};
 use quorate_model::base::memory::growth::{self, NoMemory};
 use quorate_model::request::error::{ErrorTag, ErrorType, RequestError, not_ready};
 use quorate_model::request::keyed_path::KeyedPath;
-use quorate_model::state::operational::device::DeviceReport;
+use quorate_model::state::operational::device::{DeviceMarks, DeviceReport};
 use quorate_model::state::view::View;
 use quorate_model::state::view::state_copies::StateCopies;
 use quorate_model::yang::path::InstancePath;
@@ -45,6 +45,7 @@ struct KnownCopy {
 
 struct DecodedCopy {
     root: Container,
+    marks: DeviceMarks,
     memory_bytes: usize,
 }
 
@@ -130,8 +131,8 @@ impl ReplicatedState {
                 continue;
             }
 
-            let root = self.root_of(&known, name, &copy.bytes).await?;
-            let tree = Tree { root: root.unwrap_or_default(), seed: self.worker.seed };
+            let report = self.report_of(&known, name, &copy.bytes).await?;
+            let tree = Tree { root: report.unwrap_or_default().root, seed: self.worker.seed };
             let Some((path, _)) = missed.iter().find(|(_, keys)| tree.has(keys)) else { continue };
 
             let owner = view.cluster.members.iter().find(|member| member.incarnation == writer.0);
@@ -183,8 +184,8 @@ impl ReplicatedState {
             let needed = known.nodes.iter().filter(|node| needs(node));
             let paths =
                 Vec::from_iter(needed.map(|node| KeyedPath::for_node(&self.worker.schema, *node)));
-            match self.root_of(&known, application, &copy.bytes).await {
-                Ok(Some(root)) => state.reports.push(DeviceReport { root, nodes: known.nodes.clone(), ..DeviceReport::default() }),
+            match self.report_of(&known, application, &copy.bytes).await {
+                Ok(Some(report)) => state.reports.push(report),
                 Ok(None) => state.partial.extend(paths),
                 Err(NoMemory) => state.failed.extend(paths.into_iter().map(|path| FailedProvider {
                     path,
@@ -197,12 +198,12 @@ impl ReplicatedState {
     }
 
     /// Returns the data of a copy, if they fit the models. They are kept while all kept ones fit their share.
-    async fn root_of(
+    async fn report_of(
         &self,
         known: &Arc<KnownCopy>,
         application: &str,
         bytes: &Arc<Vec<u8>>,
-    ) -> Result<Option<Container>, NoMemory> {
+    ) -> Result<Option<DeviceReport>, NoMemory> {
         let decoded =
             known.decoded.get_or_try_init(|| self.decode(application, Arc::clone(bytes))).await?;
 
@@ -211,7 +212,11 @@ impl ReplicatedState {
         if kept.map(|copy| copy.memory_bytes).sum::<usize>() > memory::shares().replicated_state() {
             all.retain(|other| !Arc::ptr_eq(other, known));
         }
-        Ok(decoded.as_ref().map(|copy| copy.root.clone()))
+        Ok(decoded.as_ref().map(|copy| DeviceReport {
+            root: copy.root.clone(),
+            marks: copy.marks.clone(),
+            nodes: known.nodes.clone(),
+        }))
     }
 
     /// Returns what is known about these copies, and forgets all others.
@@ -249,6 +254,7 @@ impl ReplicatedState {
                 DecodedCopy {
                     memory_bytes: tree.bytes_not_shared_with(&Tree::default(), usize::MAX),
                     root: tree.root,
+                    marks: marks_of_copy(schema, &bytes),
                 }
             });
             if growth::is_refused() { Err(NoMemory) } else { Ok(decoded) }

@@ -18,7 +18,7 @@ use quorate_model::state::operational::cluster;
 use quorate_model::yang::build::ParsedContent;
 use quorate_model::yang::build::rooted;
 use quorate_model::yang::error::{DataError, DataErrorKind};
-use quorate_model::yang::json::parse::{JsonParser, parse_path};
+use quorate_model::yang::json::parse::{JsonParser, OddValues, parse_path};
 use quorate_model::yang::json::print::object_text;
 use quorate_model::yang::path::{InstancePath, Selector};
 use quorate_model::yang::path_text;
@@ -106,8 +106,8 @@ pub(crate) fn notification_of(
             printable(&path)
         ))
     })?;
-    let input =
-        JsonParser::new(schema, seed, ParsedContent::Output).object(Some(operation), content.get());
+    let input = JsonParser::for_device(schema, seed, ParsedContent::Output)
+        .object(Some(operation), content.get());
     let input = input.map_err(|error| Box::new(error.below(&instance).into()));
     Ok((Call { instance, operation, input }, session.map(SessionId)))
 }
@@ -197,9 +197,16 @@ pub(crate) fn output_of(
     let parse = || {
         let result: Option<CallResult<'_>> = from_json(result)?;
         let text = result.and_then(|result| result.output).map_or("{}", RawValue::get);
-        let parser = JsonParser::new(schema, tree.seed, ParsedContent::Output);
+        let mut parser = JsonParser::for_device(schema, tree.seed, ParsedContent::Output);
         let output = parser.object(Some(call.operation), text)?;
-        checked(schema, tree, call, output.clone(), ParsedContent::Output).map(|_| output)
+        checked(schema, tree, call, output.clone(), ParsedContent::Output)?;
+        if parser.extras.take().dropped.is_none() {
+            return Ok(output);
+        }
+
+        // The leafs without a number have placeholders, which were only for the check.
+        parser.odd_values = OddValues::Omitted;
+        parser.object(Some(call.operation), text)
     };
     parse().map_err(|error| describe(schema, &error))
 }

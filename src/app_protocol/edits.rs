@@ -1,15 +1,18 @@
 //! The `edits` of the requests `edit` and `state`.
 
-use super::state::path_with_keys;
+use super::message::even_if_null;
+use super::state::{key_name, path_with_keys, schema_path};
 use super::xml_data::edited_json;
 use quorate_model::datastore::edit::{Edit, EditOperation, Insert};
 use quorate_model::request::edit::path_edit::{PathEdit, combined, key_of, removes};
 use quorate_model::request::error::RequestError;
 use quorate_model::yang::build::{ParsedContent, add_entry, add_value, check_content};
 use quorate_model::yang::error::{DataError, DataErrorKind};
-use quorate_model::yang::json::parse::{JsonParser, parse_path};
+use quorate_model::yang::json::parse::{JsonParser, canonical, parse_path};
 use quorate_model::yang::json::state_extras::StateExtras;
+use quorate_model::yang::origin::DeviceMark;
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
+use quorate_model::yang::path_text;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Seed;
 use serde::Deserialize;
@@ -25,7 +28,7 @@ struct Written<'a> {
     #[serde(borrow, default)]
     keys: BTreeMap<String, &'a RawValue>,
     op: Option<String>,
-    #[serde(borrow)]
+    #[serde(borrow, default, deserialize_with = "even_if_null")]
     value: Option<&'a RawValue>,
     insert: Option<String>,
     /// The path of the entry before or after which the target is inserted (RFC 8072, 2.5).
@@ -38,6 +41,63 @@ impl Written<'_> {
             return parse_path(schema, &self.path);
         }
         parse_path(schema, &path_with_keys(schema, &self.path, &self.keys)?)
+    }
+
+    /// Returns the error of the first invalid key of the path, at the path of its list.
+    fn invalid_key(&self, schema: &Schema) -> Option<DataError> {
+        let path = if self.keys.is_empty() {
+            path_text::parse(schema, &self.path)?
+        } else {
+            schema_path(schema, path_text::parse_schema_path(schema, &self.path)?.pop()?)
+        };
+        let target = path.0.last()?.node;
+        let parser = JsonParser::new(schema, Seed::default(), ParsedContent::State);
+
+        let mut valid = InstancePath::default();
+        for InstanceStep { node, selector } in path.0 {
+            let mut values = Vec::new();
+            for (position, key) in schema.keys(node).iter().enumerate() {
+                let value = match &selector {
+                    Selector::Keys(texts) => canonical(schema, *key, texts.get(position)?),
+                    _ => parser.scalar(*key, self.keys.get(&key_name(schema, *key, target))?),
+                };
+                match value {
+                    Ok(value) => values.push(value),
+                    Err(error) => return Some(error.at(valid.child(node, Selector::None))),
+                }
+            }
+            let selector = if values.is_empty() { Selector::None } else { Selector::Keys(values) };
+            valid = valid.child(node, selector);
+        }
+        None
+    }
+
+    /// Returns what remains of an edit of state with an invalid key in its path: a merge of nothing
+    /// into that list.
+    fn lost_entry(&self, schema: &Schema) -> Option<(PathEdit, StateExtras)> {
+        let error = self.invalid_key(schema)?;
+        let list = error.path.clone()?;
+        let mut parent = list.clone();
+        let target = parent.0.pop()?;
+
+        let mut extras = StateExtras::default();
+        if !matches!(self.op.as_deref(), Some("delete" | "remove")) {
+            extras.marks.push((list, DeviceMark::Invalid));
+            extras.count_dropped(1, error);
+        }
+        let operation = EditOperation::Merge;
+        Some((PathEdit { parent, target, operation, value: None, insert: None }, extras))
+    }
+
+    fn operation(&self) -> Result<EditOperation, DataError> {
+        match self.op.as_deref().unwrap_or("merge") {
+            "merge" => Ok(EditOperation::Merge),
+            "replace" => Ok(EditOperation::Replace),
+            "create" => Ok(EditOperation::Create),
+            "delete" => Ok(EditOperation::Delete),
+            "remove" => Ok(EditOperation::Remove),
+            other => Err(invalid(format!("there is no op \"{other}\""))),
+        }
     }
 }
 
@@ -112,32 +172,35 @@ fn parse_edit(
     written: &Written<'_>,
     skips_later: bool,
 ) -> Result<(PathEdit, StateExtras), DataError> {
-    let path = written.target(schema)?;
+    let is_state = content == ParsedContent::State;
+    let path = match written.target(schema) {
+        Err(error) if is_state => return written.lost_entry(schema).ok_or(error),
+        path => path?,
+    };
     let mut parent = path.clone();
     let target = parent.0.pop().ok_or_else(|| invalid("the path is empty".into()))?;
     check_content(schema, content, target.node).map_err(|error| error.at(path.clone()))?;
     if schema.node(target.node).is_key() {
         return Err(invalid("a key cannot be edited: edit its entry".into()).at(path));
     }
-    let operation = match written.op.as_deref().unwrap_or("merge") {
-        "merge" => EditOperation::Merge,
-        "replace" => EditOperation::Replace,
-        "create" => EditOperation::Create,
-        "delete" => EditOperation::Delete,
-        "remove" => EditOperation::Remove,
-        other => return Err(invalid(format!("there is no op \"{other}\"")).at(path)),
-    };
-    let mut parser = JsonParser::new(schema, seed, content);
+    let operation = written.operation().map_err(|error| error.at(path.clone()))?;
+    let mut parser = JsonParser::for_device(schema, seed, content);
     parser.skips_later = skips_later;
-    // A merge of state would keep the old value.
-    parser.allows_null &= operation != EditOperation::Merge;
-    let json = match written.value.map(RawValue::get) {
-        Some(text) if content == ParsedContent::State => Some(edited_json(schema, &path, text)?),
+    // A merge of state must not keep the old value.
+    parser.records_nulls = operation == EditOperation::Merge;
+
+    // serde_json writes NaN as null, so that is a value for a leaf of the state.
+    let takes_null = is_state
+        && !removes(operation)
+        && target.selector == Selector::None
+        && schema.type_of(target.node).is_some();
+    let given = written.value.filter(|value| takes_null || value.get() != "null");
+    let json = match given.map(RawValue::get) {
+        Some(text) if is_state => Some(edited_json(schema, &path, text)?),
         text => text.map(Cow::Borrowed),
     };
     let (node, text) = (target.node, json.as_deref());
-    let differs =
-        |item| written.value.is_some_and(|it| parser.scalar(node, it).as_ref() != Ok(item));
+    let differs = |item| given.is_some_and(|json| parser.scalar(node, json).as_ref() != Ok(item));
     let mut value = None;
     let parsed = match (&target.selector, text) {
         (_, None) if removes(operation) => Ok(()),
@@ -155,7 +218,7 @@ fn parse_edit(
         (_, None) => return Err(invalid("the edit needs a value".into()).at(path)),
     };
     parsed.map_err(|error| error.below(&parent))?;
-    if content == ParsedContent::State && written.insert.is_some() {
+    if is_state && written.insert.is_some() {
         return Err(invalid("only the configuration has insert".into()).at(path));
     }
     let insert = insert_of(schema, written, &parent, &target).map_err(|error| error.at(path))?;

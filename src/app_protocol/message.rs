@@ -4,8 +4,10 @@ use crate::limits::{APPLICATION_ID_BYTES_MAX, UNAPPLIED_PATHS_MAX};
 use quorate_model::base::cluster::unapplied::UnappliedChange;
 use quorate_model::base::limits::REASON_CHARS_MAX;
 use quorate_model::request::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use quorate_model::yang::json::repair::with_allowed_characters;
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::Schema;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -102,7 +104,8 @@ struct Envelope<'a> {
     params: Option<&'a RawValue>,
     #[serde(borrow, default, deserialize_with = "even_if_null")]
     result: Option<&'a RawValue>,
-    error: Option<ErrorObject>,
+    #[serde(borrow)]
+    error: Option<&'a RawValue>,
 }
 
 #[derive(Deserialize)]
@@ -142,7 +145,10 @@ struct ProgressOf {
     text: String,
 }
 
-fn even_if_null<'a, D: Deserializer<'a>>(from: D) -> Result<Option<&'a RawValue>, D::Error> {
+/// Deserializes a member so that `null` differs from its absence.
+pub(super) fn even_if_null<'a, D: Deserializer<'a>>(
+    from: D,
+) -> Result<Option<&'a RawValue>, D::Error> {
     <&RawValue>::deserialize(from).map(Some)
 }
 
@@ -175,11 +181,23 @@ fn parse_message(line: &[u8]) -> Result<ReceivedMessage, String> {
     let chunk = match (method, result, error) {
         (Some(method), None, None) => return with_method(id, method, params),
         (None, Some(result), None) => ResponseChunk::Done(result.get().to_owned()),
-        (None, None, Some(error)) => ResponseChunk::Failed(error.into()),
+        (None, None, Some(error)) => {
+            let error: ErrorObject =
+                with_texts(error.get()).map_err(|error| printable(&error.to_string()))?;
+            ResponseChunk::Failed(error.into())
+        }
         _ => return Err("a message must have one of method, result and error".to_owned()),
     };
     let id = id.and_then(|id| id.parse().ok());
     Ok(id.map_or(ReceivedMessage::Ignored, |id| ReceivedMessage::Response(id, chunk)))
+}
+
+/// Parses an object with texts of the device. Python writes a byte that is not UTF-8 as half of a
+/// surrogate pair, which no `String` can hold.
+fn with_texts<T: DeserializeOwned>(json: &str) -> serde_json::Result<T> {
+    serde_json::from_str(json).or_else(|_| {
+        serde_json::from_str(&with_allowed_characters(json, char::REPLACEMENT_CHARACTER))
+    })
 }
 
 fn with_method(id: Option<&str>, method: String, params: &str) -> Result<ReceivedMessage, String> {
@@ -197,7 +215,7 @@ fn with_method(id: Option<&str>, method: String, params: &str) -> Result<Receive
             }
             Ok(_) | Err(_) => Err("only a response can be sent in parts".to_owned()),
         },
-        None if method == "progress" => Ok(match serde_json::from_str(&params) {
+        None if method == "progress" => Ok(match with_texts(&params) {
             Ok(ProgressOf { question, text }) => ReceivedMessage::Progress(question, text),
             Err(_) => ReceivedMessage::Ignored,
         }),

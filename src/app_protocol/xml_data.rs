@@ -4,11 +4,16 @@
 
 use quorate_model::xml::{ElementContent, Event, Reader, XmlError, is_white_space};
 use quorate_model::yang::error::{DataError, DataErrorKind};
+use quorate_model::yang::json::repair::with_allowed_characters;
 use quorate_model::yang::path::{InstancePath, Selector};
 use quorate_model::yang::schema::{NodeId, NodeKind, Schema, Type};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 use std::borrow::Cow;
+
+/// Stands for each character that XML forbids. XML allows this one, but YANG does not, so the parser
+/// of JSON still replaces it in a leaf, and refuses it in a key.
+const FORBIDDEN: char = '\u{FDD0}';
 
 type JsonMembers = Map<String, Value>;
 
@@ -70,9 +75,12 @@ pub(super) fn event_json<'v>(
 
 /// Returns the text of a JSON string, or of an array of strings, inside a root element.
 fn xml_in(json: &str) -> Option<String> {
+    let allowed = || with_allowed_characters(json, FORBIDDEN);
     let texts: Vec<String> = match json.strip_prefix('[') {
-        Some(rest) if rest.trim_start().starts_with('"') => serde_json::from_str(json).ok()?,
-        None if json.starts_with('"') => vec![serde_json::from_str(json).ok()?],
+        Some(rest) if rest.trim_start().starts_with('"') => {
+            serde_json::from_str(&allowed()).ok()?
+        }
+        None if json.starts_with('"') => vec![serde_json::from_str(&allowed()).ok()?],
         Some(_) | None => return None,
     };
 
@@ -86,6 +94,34 @@ fn xml_in(json: &str) -> Option<String> {
 
 /// Returns the elements in the root of `xml`, which are children of `parent`.
 fn converted(schema: &Schema, parent: Option<NodeId>, xml: &str) -> Result<JsonMembers, DataError> {
+    document_members(schema, parent, xml)
+        .or_else(|_| document_members(schema, parent, &without_control_references(xml)))
+}
+
+/// Replaces references such as `&#27;`, which XML forbids like their characters.
+fn without_control_references(xml: &str) -> String {
+    let mut pieces = xml.split("&#");
+    let mut replaced = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        let (number, rest) = piece.split_once(';').unwrap_or_default();
+        let code =
+            number.strip_prefix('x').map_or(number.parse(), |hex| u16::from_str_radix(hex, 16));
+        if matches!(code, Ok(0..=8 | 0xB | 0xC | 0xE..=0x1F | 0xFFFE..)) {
+            replaced.push(FORBIDDEN);
+            replaced.push_str(rest);
+        } else {
+            replaced.push_str("&#");
+            replaced.push_str(piece);
+        }
+    }
+    replaced
+}
+
+fn document_members(
+    schema: &Schema,
+    parent: Option<NodeId>,
+    xml: &str,
+) -> Result<JsonMembers, DataError> {
     let mut reader = Reader::new(xml.as_bytes()).map_err(malformed)?;
     reader.next().map_err(malformed)?;
     let members = members_of(schema, parent, &mut reader)?;

@@ -1,32 +1,32 @@
 //! The messages about state: `read` with its answer, and `state`.
 
+pub(crate) mod loss;
 pub(crate) mod paging;
+pub(crate) mod push;
 pub(crate) mod replicated;
 pub(crate) mod tree;
 
+use self::loss::{StateLoss, device_marks, invalid_data};
 use self::paging::{ChunkExtent, ListChunk};
 use self::tree::StateTree;
-use super::edits::parse_edits;
-use super::message::{invalid, parameters, printable};
-use super::offers::Offers;
+use super::message::printable;
 use super::xml_data::state_json;
-use quorate_model::datastore::edit::EditOperation;
-use quorate_model::request::edit::path_edit::{PathEdit, key_of, removes};
+use quorate_model::request::edit::path_edit::key_of;
 use quorate_model::request::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
-use quorate_model::request::filter::demand::{KeyValues, is_inside};
+use quorate_model::request::filter::demand::KeyValues;
 use quorate_model::request::keyed_path::{KeyedPath, PathKeys};
 use quorate_model::state::operational::device::DeviceReport;
-use quorate_model::yang::build::rooted;
-use quorate_model::yang::build::{ParsedContent, ParsedNode};
+use quorate_model::state::operational::invalid_values::invalid_paths;
+use quorate_model::yang::build::{ParsedContent, ParsedNode, position_key, rooted};
 use quorate_model::yang::error::{DataError, DataErrorKind};
 use quorate_model::yang::json::parse::JsonParser;
 use quorate_model::yang::json::print::{push_string, push_value};
 use quorate_model::yang::json::state_extras::StateExtras;
-use quorate_model::yang::path::{InstancePath, Selector};
+use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::{NodeId, Schema};
 use quorate_model::yang::secrets::degrees::Secrecy;
-use quorate_model::yang::tree::{KeyPath, Seed, Tree};
+use quorate_model::yang::tree::{KeyPath, Seed};
 use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
@@ -55,7 +55,7 @@ pub(crate) struct ProviderAnswer {
 pub(crate) struct ProvidedState {
     pub(crate) report: DeviceReport,
     /// The reason why something is left out.
-    pub(crate) loss: Option<String>,
+    pub(crate) loss: Option<StateLoss>,
     /// Empty unless the provider was asked for a chunk.
     pub(crate) extent: ChunkExtent,
 }
@@ -113,7 +113,7 @@ impl ProviderAnswer {
     fn parse(&mut self, schema: &Schema, chunk: &str) -> Result<(), DataError> {
         let chunk: Option<AnswerChunk<'_>> = from_json(chunk)?;
         let Some(data) = chunk.and_then(|chunk| chunk.data) else { return Ok(()) };
-        let parser = JsonParser::new(schema, self.seed, ParsedContent::State);
+        let parser = JsonParser::for_device(schema, self.seed, ParsedContent::State);
         let mut values = vec![KeyedValue { keys: BTreeMap::new(), value: Some(data) }];
         if schema
             .ancestors(self.node)
@@ -256,7 +256,7 @@ impl ProviderAnswer {
     /// Returns the state as a tree from the root.
     ///
     /// # Errors
-    /// An entry is repeated, or all data are invalid. A chunk can be followed by valid ones.
+    /// An entry is repeated, or all data have a wrong name or form. A chunk can be followed by valid ones.
     pub(crate) fn finish(self, schema: &Schema) -> Result<ProvidedState, String> {
         let mut tree = StateTree::default();
         for (parent, data) in self.instances {
@@ -270,14 +270,11 @@ impl ProviderAnswer {
                 tree.merge(schema, root.as_ref());
             }
         }
-        let loss = self.notes.dropped.map(|(count, error)| match count {
-            1 => invalid_data(schema, &error),
-            _ => format!("{} (the first of {count} faults)", invalid_data(schema, &error)),
-        });
-        let marks =
-            self.notes.marks.iter().map(|(path, mark)| (key_path(schema, path), *mark)).collect();
+        let loss = StateLoss::from_extras(schema, &self.notes);
+        let marks = device_marks(schema, &self.notes);
+        let is_useless = tree.root.is_empty() && invalid_paths(&marks).next().is_none();
         match loss {
-            Some(reason) if tree.root.is_empty() && self.chunk.is_none() => Err(reason),
+            Some(loss) if is_useless && self.chunk.is_none() => Err(loss.reason),
             loss => {
                 let report = DeviceReport { root: tree.root, marks, nodes: vec![self.node] };
                 Ok(ProvidedState { report, loss, extent: self.extent })
@@ -376,91 +373,15 @@ pub(super) fn path_with_keys(
     Ok(path_text::print(schema, &instance))
 }
 
-/// The state that an application has pushed on its present connection.
-#[derive(Debug, Default)]
-pub(crate) struct PushedTrees {
-    pub(crate) local: StateTree,
-    pub(crate) replicated: StateTree,
-    /// True if a request has had an edit of `replicated`.
-    pub(crate) replicates: bool,
-    /// The paths with keys that a request has removed from `replicated`, which did not have them.
-    pub(crate) missed: Vec<(InstancePath, KeyPath)>,
-}
-
-/// Returns the name of the member if a request `state` has only the parameter `adopt`.
-pub(crate) fn member_to_adopt(params: &str) -> Option<String> {
-    #[derive(Deserialize)]
-    #[serde(deny_unknown_fields)]
-    struct AdoptParameters {
-        adopt: String,
-    }
-    serde_json::from_str(params).ok().map(|AdoptParameters { adopt }| adopt)
-}
-
-/// Returns `trees` after the request `state` of an application with these offers.
-///
-/// # Errors
-/// An edit is not valid or not possible. Then none of them has an effect.
-pub(crate) fn pushed(
-    schema: &Schema,
-    seed: Seed,
-    offers: &Offers,
-    mut trees: PushedTrees,
-    params: &str,
-) -> Result<PushedTrees, RequestError> {
-    #[derive(Deserialize)]
-    struct StateParameters<'a> {
-        #[serde(borrow)]
-        edits: &'a RawValue,
-        adopt: Option<String>,
-    }
-    let StateParameters { edits, adopt } = parameters(params)?;
-    if adopt.is_some() {
-        return Err(invalid("adopt and edits need separate requests"));
-    }
-    for (edit, notes) in parse_edits(schema, seed, ParsedContent::State, edits.get())? {
-        let PathEdit { parent, target, operation, value, .. } = edit;
-        let path = parent.child(target.node, target.selector);
-        let covers = |state: &KeyedPath| {
-            is_inside(schema, target.node, state.node) && state.keys.are_in(schema, &path)
-        };
-        let is_local = offers.states.iter().any(covers);
-        let tree = if is_local {
-            &mut trees.local
-        } else if offers.replicated_states.iter().any(covers) {
-            trees.replicates = true;
-            &mut trees.replicated
-        } else {
-            return Err(invalid("the path is not below the states of this application").at(path));
-        };
-        let exists = || Tree { root: tree.root.clone(), seed }.has(&key_path(schema, &path));
-        if operation == EditOperation::Create && exists() {
-            return Err(DataError::new(DataErrorKind::DataExists, "the node exists")
-                .at(path)
-                .into());
-        }
-        if operation == EditOperation::Delete && !exists() {
-            let error = DataError::new(DataErrorKind::DataMissing, "the node does not exist");
-            return Err(error.at(path).into());
-        }
-        let has_keys = path.0.iter().any(|step| step.selector != Selector::None);
-        if !is_local && has_keys && removes(operation) && !exists() {
-            trees.missed.push((path.clone(), key_path(schema, &path)));
-        }
-        if removes(operation) || operation == EditOperation::Replace {
-            tree.remove(schema, &path.0);
-        }
-        if let Some(value) = value {
-            tree.merge(schema, rooted(schema, seed, &parent.0, target.node, value).as_ref());
-        }
-        tree.marks.extend(notes.marks.iter().map(|(path, mark)| (key_path(schema, path), *mark)));
-    }
-    Ok(trees)
-}
-
 /// Returns a path in the form for trees.
 pub(super) fn key_path(schema: &Schema, path: &InstancePath) -> KeyPath {
-    KeyPath(path.0.iter().map(|step| (step.node, key_of(schema, step))).collect())
+    let key = |step: &InstanceStep| match step.selector {
+        Selector::Position(position) => {
+            Some(position_key(usize::try_from(position).ok()?.checked_sub(1)?))
+        }
+        Selector::None | Selector::Keys(_) | Selector::Value(_) => key_of(schema, step),
+    };
+    KeyPath(path.0.iter().map(|step| (step.node, key(step))).collect())
 }
 
 /// Returns an error with its path as a short text.
@@ -469,10 +390,6 @@ pub(super) fn describe(schema: &Schema, error: &DataError) -> String {
     let path =
         path.map(|path| schema.masked_path(path, Secrecy::Message) + ": ").unwrap_or_default();
     printable(&(path + &error.message))
-}
-
-fn invalid_data(schema: &Schema, error: &DataError) -> String {
-    format!("it sent invalid data: {}", describe(schema, error))
 }
 
 /// Returns the path of a node without any keys.

@@ -1,6 +1,7 @@
 //! Requests that only read. They are answered from a view.
 
 use super::operational::device::{DeviceReport, RequestedConfiguration, joined, overlaid};
+use super::operational::invalid_values::withdraw_substitutes;
 use super::operational::mounts;
 use super::operational::{
     SuppliedState, cluster, ietf_alarms, monitoring, nacm, restconf, streams,
@@ -272,7 +273,11 @@ fn answer(
     } else {
         RequestedConfiguration::Running
     };
-    let (all, provenance) = overlaid(&server.schema, &all, reported.root.as_ref(), wanted, steps)
+    let (mut all, mut provenance) =
+        overlaid(&server.schema, &all, reported.root.as_ref(), wanted, steps)
+            .map_err(Failure::Stopped)?;
+    let joined = (&mut all, &mut provenance);
+    withdraw_substitutes(&server.schema, device, read.is_operational(), joined, steps)
         .map_err(Failure::Stopped)?;
     tree(reading, mode, &all, provenance, steps)
 }

@@ -198,7 +198,8 @@ pub fn add_value(
     Ok(())
 }
 
-/// Stands in parsed data for a leaf or leaf-list that must get its default again. No value of YANG is like it.
+/// Stands in parsed data for a leaf or leaf-list that must get its default again, or for which the
+/// device has no number. No value of YANG is like it.
 pub const UNSET: &str = "\0";
 
 /// Replaces by `UNSET` the children that a client has tagged as defaults (RFC 6243, 4.5.2).
@@ -288,7 +289,8 @@ fn key_values(
     schema.keys(list).iter().map(value).collect()
 }
 
-fn position_key(position: usize) -> Key {
+/// Returns the key of an entry of a list without keys. Positions begin at 0.
+pub fn position_key(position: usize) -> Key {
     let mut key = KeyBuilder::default();
     key.push_uint(u64::try_from(position).unwrap_or(u64::MAX));
     key.finish()

@@ -16,11 +16,13 @@ pub enum DataOrigin {
     Unknown,
 }
 
-/// A statement of the device about a configuration node and everything in it.
+/// A statement of the device about a node and everything in it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeviceMark {
     Origin(DataOrigin),
     NotApplied,
+    /// The device has given an invalid value, or for a list an entry without a valid key.
+    Invalid,
 }
 
 /// The relation of a node to running.

@@ -210,10 +210,8 @@ impl Selection {
         for report in device {
             // A hidden source must not add the entries above its state.
             if report.nodes.is_empty() || report.nodes.iter().any(consults) {
-                let root = part_of(
-                    self.demand.narrow(&server.schema, seed, report.root.as_ref()).as_ref(),
-                );
-                reports.push(DeviceReport { root, ..report.clone() });
+                let report = report.narrowed(&server.schema, seed, &self.demand);
+                reports.push(DeviceReport { root: part_of(report.root.as_ref()), ..report });
             }
         }
 

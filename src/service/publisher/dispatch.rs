@@ -7,6 +7,7 @@ use crate::service::SessionService;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::nacm::configuration::nacm_node;
 use quorate_model::state::operational::device::DeviceReport;
+use quorate_model::state::operational::invalid_values::changed_by_marks;
 use quorate_model::state::view::View;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{ContainerRef, KeyPath, Tree, diff_within};
@@ -286,15 +287,15 @@ pub(super) fn changed_in_reports(
         let new = new_reports.get(index).unwrap_or(&empty);
         roots.extend(changed_in(old.root.as_ref(), new.root.as_ref(), steps)?);
 
-        // The trees do not show where other nodes or marks have an effect, so all data count.
-        if old.nodes != new.nodes {
+        let marked = changed_by_marks(&old.marks, &new.marks);
+        let marked = Vec::from_iter(marked.take(PUSH_ROOTS_MAX));
+        steps.take_count(marked.len())?;
+
+        // The trees do not show where other nodes have an effect, so all data count.
+        if old.nodes != new.nodes || marked.len() == PUSH_ROOTS_MAX {
             roots.push(KeyPath::default());
-        }
-        if !old.marks.ptr_eq(&new.marks) {
-            steps.take_count(new.marks.len())?;
-            if old.marks != new.marks {
-                roots.push(KeyPath::default());
-            }
+        } else {
+            roots.extend(marked);
         }
     }
     Ok(roots)

@@ -155,7 +155,14 @@ impl ClientSession {
         };
         let after = select(polled.reports()).await?;
 
-        let is_incomplete = polled.is_incomplete || !replicated.partial.is_empty();
+        let rights = self.current_rights().await;
+        let lacks_values = |report: &DeviceReport| {
+            let nodes = report.incomplete_nodes(self.schema(), &selection.demand);
+            nodes.iter().any(|node| selection.consults(self.schema(), rights.as_deref(), *node))
+        };
+        let is_incomplete = polled.is_incomplete
+            || !replicated.partial.is_empty()
+            || pushed.iter().chain(&replicated.reports).any(lacks_values);
         Ok(DataUpdate { time, after, is_incomplete, current, ..DataUpdate::default() })
     }
 

@@ -1777,7 +1777,7 @@ static void handle_change(quorate *agent, const quorate_value *message)
     } else if (!strcmp(method, "subscribed") || !strcmp(method, "unsubscribed")) {
         handle_subscriber(agent, method, parameters);
     } else if (!strcmp(method, "invalid")) {
-        fprintf(stderr, "quorate: the provider of %s has failed: %s\n", quorate_text(parameters, "path"),
+        fprintf(stderr, "quorate: the state of %s is incomplete: %s\n", quorate_text(parameters, "path"),
                 quorate_text(parameters, "message"));
     } else if (quorate_member(message, "id")) {
         quorate_call call = {.agent = agent, .id = quorate_number(message, "id")};

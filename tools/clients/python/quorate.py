@@ -1230,7 +1230,7 @@ class _Connection:
             self.wanted.add(message["id"])
             self._start(self, message)
         elif method == "invalid":
-            _log.warning("quorate: the provider of %(path)s has failed: %(message)s", message["params"])
+            _log.warning("quorate: the state of %(path)s is incomplete: %(message)s", message["params"])
         elif method == "cancel":
             self.wanted.discard(message["params"]["question"])
         else:

@@ -4,7 +4,9 @@ use crate::base::steps::Steps;
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::secrets::has_instance;
-use crate::yang::tree::{Child, ChildRef, Container, ContainerRef, Entries, Seed, Text};
+use crate::yang::tree::{
+    Child, ChildRef, Container, ContainerRef, Entries, Key, KeyPath, Seed, Text,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A result with more entries is an answer in any case.
@@ -62,6 +64,25 @@ impl Demand {
             next.is_some_and(|next| is_inside(schema, next, node))
         };
         self.selects_above(schema, node) || has_inside(&self.selected) || has_inside(&self.read)
+    }
+
+    /// Returns whether the instance at `path` can be needed.
+    pub fn needs_instance(&self, schema: &Schema, path: &KeyPath) -> bool {
+        let is_excluded = |(list, key): &(NodeId, Option<Key>)| {
+            key.is_some()
+                && self.only_key(schema, *list).is_some_and(|only| Some(&only) != key.as_ref())
+                && !self.selects_above(schema, *list)
+        };
+        path.0.last().is_none_or(|(node, _)| self.needs(schema, *node))
+            && !path.0.iter().any(is_excluded)
+    }
+
+    /// Returns the key of the only needed entry of a list, unless a node above it is selected.
+    fn only_key(&self, schema: &Schema, list: NodeId) -> Option<Key> {
+        let leafs = schema.keys(list);
+        let keys = self.keys.get(&list).filter(|keys| keys.len() == leafs.len().max(1))?;
+        let values = leafs.iter().filter_map(|key| keys.get(key).cloned());
+        Some(schema.list_key(list, &values.collect::<Vec<_>>()))
     }
 
     fn selects_above(&self, schema: &Schema, node: NodeId) -> bool {
@@ -125,13 +146,7 @@ impl Demand {
                     exists.then_some(Child::Container(inner))
                 }
                 ChildRef::List(list) => {
-                    let keys = self.keys.get(&node);
-                    let Some(keys) = keys.filter(|it| it.len() == schema.keys(node).len().max(1))
-                    else {
-                        continue;
-                    };
-                    let values = schema.keys(node).iter().filter_map(|key| keys.get(key).cloned());
-                    let key = schema.list_key(node, &values.collect::<Vec<_>>());
+                    let Some(key) = self.only_key(schema, node) else { continue };
                     list.get(&key).map(|entry| {
                         let mut one = Entries::new(list.order(), seed);
                         one.insert(key.clone(), self.narrow(schema, seed, entry));

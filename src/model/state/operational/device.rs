@@ -207,13 +207,13 @@ impl<'a> Overlay<'a> {
     fn explicit_origin(&self) -> Option<DataOrigin> {
         match self.reports().iter().find_map(|report| report.marks.get(&self.path)) {
             Some(DeviceMark::Origin(origin)) => Some(*origin),
-            Some(DeviceMark::NotApplied) | None => self.explicit,
+            Some(DeviceMark::NotApplied | DeviceMark::Invalid) | None => self.explicit,
         }
     }
 }
 
-/// Removes a node that is not applied. The recursion is as deep as the schema.
-fn withdraw(
+/// Removes a node, and lets no default take its place. The recursion is as deep as the schema.
+pub(super) fn withdraw(
     schema: &Schema,
     data: &mut Container,
     path: &[(NodeId, Option<Key>)],

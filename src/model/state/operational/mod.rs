@@ -6,6 +6,7 @@ mod builder;
 pub mod cluster;
 pub mod device;
 pub mod ietf_alarms;
+pub mod invalid_values;
 pub mod library;
 pub mod monitoring;
 pub(crate) mod mounts;

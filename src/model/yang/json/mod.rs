@@ -6,6 +6,7 @@ mod any_verbatim;
 pub mod parse;
 pub mod print;
 pub mod references;
+pub mod repair;
 mod scalar;
 pub mod state_extras;
 pub mod stream;

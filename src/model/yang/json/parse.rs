@@ -8,7 +8,10 @@
 //!
 //! The recursion is as deep as the schema, and serde_json ends it at 128 levels.
 
+mod device;
 mod value;
+
+pub use device::OddValues;
 
 use super::scalar::{lenient_scalar_of, scalar_of};
 use super::state_extras::{StateExtras, mark_of};
@@ -46,6 +49,9 @@ pub struct JsonParser<'s> {
     /// True if a member with the value `null` is absent. In a request it is an error, because its
     /// author may expect that it deletes the node.
     pub allows_null: bool,
+    /// True if `extras` get the members with the value `null`.
+    pub records_nulls: bool,
+    pub odd_values: OddValues,
     /// True if a member is skipped that only the offered models have.
     pub skips_later: bool,
     /// The top-level nodes that come before their namesakes, if a name has no module.
@@ -68,17 +74,8 @@ pub struct JsonParser<'s> {
     skipped: Option<&'s SkippedMembers>,
     /// The extras in the innermost open object. In the end, they are those of the text.
     pub extras: RefCell<StateExtras>,
-    loss: Cell<ErrorCost>,
-}
-
-/// The data that are lost with an error.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum ErrorCost {
-    Everything,
-    /// Outside of lists, the member of an object.
-    Member,
-    /// The innermost list entry.
-    Entry,
+    /// True while an error costs only its member or its entry.
+    skips_errors: Cell<bool>,
 }
 
 impl<'s> JsonParser<'s> {
@@ -90,6 +87,8 @@ impl<'s> JsonParser<'s> {
             seed,
             content,
             allows_null,
+            records_nulls: false,
+            odd_values: OddValues::Refused,
             skips_later: content == ParsedContent::State,
             preferred_tops: Vec::new(),
             data_error: Cell::new(None),
@@ -101,7 +100,7 @@ impl<'s> JsonParser<'s> {
             last_address: Cell::new(0),
             skipped: None,
             extras: RefCell::default(),
-            loss: Cell::new(ErrorCost::Everything),
+            skips_errors: Cell::new(false),
         }
     }
 
@@ -155,7 +154,12 @@ impl<'s> JsonParser<'s> {
 
     /// Parses an entry of `list` with these canonical keys. The object may leave them out.
     pub fn entry(&self, list: NodeId, keys: &[Text], text: &str) -> Result<Container, DataError> {
-        self.run(text, Object { parser: self, node: Some(list), keys })
+        let start = self.extras_position();
+        let entry = self.run(text, Object { parser: self, node: Some(list), keys })?;
+        if !keys.is_empty() {
+            self.check_keys(start)?;
+        }
+        Ok(entry)
     }
 
     /// Parses the value of `node`. Returns `None` if there are no data.
@@ -175,8 +179,8 @@ impl<'s> JsonParser<'s> {
         self.run(text, Value { parser: self, node, data })
     }
 
-    /// Parses like `add`, but leaves out invalid entries, and invalid members outside of lists. They are
-    /// counted in `extras`.
+    /// Parses like `add`, but also leaves out the members and entries that have a wrong name or
+    /// form. They are counted in `extras`.
     pub fn add_valid(
         &self,
         node: NodeId,
@@ -189,22 +193,45 @@ impl<'s> JsonParser<'s> {
             data.truncate(entries);
             data.child.clone_from(&child);
             self.extras.take();
-            self.loss.set(ErrorCost::Member);
+            self.skips_errors.set(true);
             let added = self.add(node, data, text).inspect_err(|_| data.child = child);
-            self.loss.set(ErrorCost::Everything);
+            self.skips_errors.set(false);
             added
         })
     }
 
-    /// Parses a part of the text. If it is not valid, the error is recorded instead of its marks.
-    fn attempt(&self, loss: ErrorCost, parse: impl FnOnce() -> Result<(), DataError>) {
-        let (outer, marks) = (self.loss.replace(loss), self.extras.borrow().marks.len());
-        if let Err(error) = parse() {
-            let mut extras = self.extras.borrow_mut();
-            extras.marks.truncate(marks);
-            extras.count_dropped(1, error);
+    /// Parses a part of the text, and returns whether it is valid. If not, the error is recorded
+    /// instead of its marks.
+    fn attempt(&self, parse: impl FnOnce() -> Result<(), DataError>) -> bool {
+        let start = self.extras_position();
+        let Err(error) = parse() else { return true };
+        self.truncate_extras(start);
+        self.extras.borrow_mut().count_dropped(1, error);
+        false
+    }
+
+    /// Adds a member, or records its error and goes on.
+    fn add_or_skip(
+        &self,
+        node: Result<NodeId, DataError>,
+        text: &str,
+        siblings: &mut ParsedSiblings,
+    ) -> Result<(), DataError> {
+        let typed = node.as_ref().ok().copied().filter(|node| self.schema.type_of(*node).is_some());
+        let add = || {
+            let node = node?;
+            self.value(node, text)?.map_or(Ok(()), |child| siblings.put(self.schema, node, child))
+        };
+
+        if let Some(skipped) = self.skipped {
+            let failure = add().err().map(|error| (self.last_address.get(), error));
+            skipped.borrow_mut().extend(failure);
+        } else if !self.attempt(add)
+            && let Some(node) = typed.filter(|node| !self.schema.node(*node).is_key())
+        {
+            self.mark_invalid(node)?;
         }
-        self.loss.set(outer);
+        Ok(())
     }
 
     /// Returns the canonical form of a single value of the leaf or leaf-list `node`.
@@ -336,20 +363,9 @@ impl Object<'_, '_> {
                 map.next_value::<de::IgnoredAny>()?;
                 continue;
             }
-            if parser.skipped.is_some() || parser.loss.get() == ErrorCost::Member {
+            if parser.skipped.is_some() || parser.skips_errors.get() {
                 let text = map.next_value::<&RawValue>()?.get();
-                let add = || {
-                    let node = node?;
-                    parser
-                        .value(node, text)?
-                        .map_or(Ok(()), |child| siblings.put(schema, node, child))
-                };
-                if let Some(skipped) = parser.skipped {
-                    let failure = add().err().map(|error| (parser.last_address.get(), error));
-                    skipped.borrow_mut().extend(failure);
-                } else {
-                    parser.attempt(ErrorCost::Member, add);
-                }
+                parser.add_or_skip(node, text, siblings).map_err(|error| parser.fail(error))?;
                 continue;
             }
             let (node, mut data) = (node.map_err(|f| parser.fail(f))?, ParsedNode::default());

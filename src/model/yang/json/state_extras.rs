@@ -10,7 +10,7 @@ use serde::Deserialize;
 #[derive(Debug, Default)]
 pub struct StateExtras {
     pub marks: Vec<(InstancePath, DeviceMark)>,
-    /// The leaf-lists with an empty array, for which a tree has no place.
+    /// The leaf-lists with an empty array, or the members with `null`. A tree has no place for them.
     pub emptied: Vec<InstancePath>,
     /// The number of invalid nodes that are left out, and the error of the first one.
     pub dropped: Option<(usize, Box<DataError>)>,
@@ -28,6 +28,11 @@ impl StateExtras {
     /// Returns whether there is nothing to note.
     pub(super) fn is_empty(&self) -> bool {
         self.marks.is_empty() && self.emptied.is_empty() && self.dropped.is_none()
+    }
+
+    /// Returns whether an invalid value or entry is left out.
+    pub fn has_invalid(&self) -> bool {
+        self.marks.iter().any(|(_, mark)| *mark == DeviceMark::Invalid)
     }
 
     /// Counts nodes that are left out.

@@ -27,6 +27,7 @@ mod tests;
 
 pub(crate) use instance::RulePath;
 pub(super) use number::is_unusual_integer;
+pub(crate) use text::is_yang_character;
 pub use xpath_names::rename_prefixes;
 
 use super::error::{Cause, NOT_VALID, Quote};

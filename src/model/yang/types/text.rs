@@ -84,7 +84,7 @@ pub(super) fn are_of_passwords(patterns: &[Pattern]) -> bool {
 
 /// Returns whether YANG allows the character (`yang-char` in RFC 7950, 14). Noncharacters are
 /// excluded, and so are control characters that are not white space.
-fn is_yang_character(character: char) -> bool {
+pub(crate) fn is_yang_character(character: char) -> bool {
     let code = u32::from(character);
     match code {
         0x20..=0xFDCF => true,

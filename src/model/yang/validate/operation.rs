@@ -2,7 +2,7 @@
 //! those of a configuration.
 
 use crate::base::limits::VALIDATION_STEPS_MAX;
-use crate::yang::build::{ParsedContent, add_entry, add_value};
+use crate::yang::build::{ParsedContent, UNSET, add_entry, add_value};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::Selector;
 use crate::yang::schema::{CaseOf, NodeId, NodeKind, Schema, Type, TypeId};
@@ -142,6 +142,7 @@ impl<'a> ParameterChecker<'a> {
                 child = Some(any.to_owned());
             }
             self.number(evaluator, parent, *id, child.as_ref())?;
+            child.take_if(|child| matches!(child, Child::Leaf(value) if *value == UNSET));
             child.into_iter().for_each(|child| complete.set(*id, child));
         }
         self.choices(evaluator, parent, children)?;
@@ -161,6 +162,11 @@ impl<'a> ParameterChecker<'a> {
             let kind = DataErrorKind::UnknownElement { element: info.name.to_string() };
             let message = format!("the when condition of {} is false", info.name);
             return Err(DataError::new(kind, message).at(evaluator.path_of(node)));
+        }
+        if evaluator.value(node) == Some(UNSET) {
+            // The device has no number for this leaf, so there is no value to check.
+            *child = Some(Child::Leaf(UNSET.into()));
+            return Ok(());
         }
         self.musts(evaluator, node, id)?;
         if let Some((value, type_id)) = evaluator.value(node).zip(info.type_id()) {

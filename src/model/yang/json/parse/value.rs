@@ -1,6 +1,6 @@
 //! Parses the value of one member, by the kind of its node.
 
-use super::{ErrorCost, JsonParser, Object};
+use super::{JsonParser, Object};
 use crate::yang::build::{ParsedNode, add_value};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::json::any::xml_of;
@@ -51,17 +51,21 @@ impl<'de> Visitor<'de> for Value<'_, '_> {
             return Ok(());
         }
 
+        if parser.allows_null {
+            self.data.child = parser.null_member(node).map_err(|error| parser.fail(error))?;
+            return Ok(());
+        }
+
         let message = "null is not a value: remove the node, or write [null] for the type empty";
-        let fail = || self.parser.fail(DataError::new(DataErrorKind::InvalidValue, message));
-        self.parser.allows_null.then_some(()).ok_or_else(fail)
+        Err(parser.fail(DataError::new(DataErrorKind::InvalidValue, message)))
     }
 
     fn visit_some<D: Deserializer<'de>>(self, json: D) -> Result<(), D::Error> {
         let (parser, node) = (self.parser, self.node);
         self.data.child = match parser.schema.node(node).kind {
             NodeKind::Leaf(_) => {
-                let value = parser.scalar(node, Deserialize::deserialize(json)?);
-                Some(Child::Leaf(value.map_err(|error| parser.fail(error))?))
+                let value = parser.leaf_value(node, Deserialize::deserialize(json)?);
+                value.map_err(|error| parser.fail(error))?.map(Child::Leaf)
             }
             NodeKind::List(_) if parser.allows_short_values => return json.deserialize_any(self),
             NodeKind::LeafList(_) if parser.allows_short_values => {
@@ -74,8 +78,8 @@ impl<'de> Visitor<'de> for Value<'_, '_> {
             }
             NodeKind::List(_) | NodeKind::LeafList(_) => return json.deserialize_seq(self),
             NodeKind::Anydata { .. } | NodeKind::Anyxml { .. } => {
-                let xml = xml_of(parser.schema, node, <&RawValue>::deserialize(json)?.get());
-                Some(Child::Any(xml.map_err(|error| parser.fail(error))?.into()))
+                let xml = parser.any_value(node, <&RawValue>::deserialize(json)?.get());
+                xml.map_err(|error| parser.fail(error))?.map(|xml| Child::Any(xml.into()))
             }
             NodeKind::Container { .. }
             | NodeKind::Rpc { .. }
@@ -99,25 +103,29 @@ impl<'de> Visitor<'de> for Value<'_, '_> {
         let Self { parser, node, data } = self;
         let JsonParser { schema, seed, .. } = *parser;
         let is_list = schema.node(node).list().is_some();
-        if is_list && parser.loss.get() != ErrorCost::Everything {
+        if is_list && parser.skips_errors.get() {
             while let Some(json) = array.next_element::<&RawValue>()? {
-                parser.attempt(ErrorCost::Entry, || {
-                    data.push(schema, parser.seed, node, parser.entry(node, &[], json.get())?)
+                let start = parser.extras_position();
+                parser.attempt(|| {
+                    parser.push_entry(node, data, parser.entry(node, &[], json.get())?, start)
                 });
             }
         } else if is_list {
+            let mut start = parser.extras_position();
             while let Some(entry) =
                 array.next_element_seed(Object { parser, node: Some(node), keys: &[] })?
             {
-                data.push(schema, parser.seed, node, entry).map_err(|error| parser.fail(error))?;
+                parser.push_entry(node, data, entry, start).map_err(|error| parser.fail(error))?;
+                start = parser.extras_position();
             }
         } else {
             while let Some(json) = array.next_element::<&RawValue>()? {
                 parser.last_address.set(json.get().as_ptr().addr());
-                parser
-                    .scalar(node, json)
-                    .and_then(|value| add_value(schema, seed, node, &mut data.child, value))
-                    .map_err(|error| parser.fail(error))?;
+                let value = parser.leaf_value(node, json).map_err(|error| parser.fail(error))?;
+                if let Some(value) = value {
+                    add_value(schema, seed, node, &mut data.child, value)
+                        .map_err(|error| parser.fail(error))?;
+                }
             }
             if parser.records_emptied && data.child.is_none() {
                 let path = InstancePath::default().child(node, Selector::None);

@@ -1,6 +1,7 @@
 //! A libyang context: loads and compiles modules, and reports errors.
 
 use super::view::{self, ModuleView};
+use crate::yang::libyang::rewrite::negations;
 use crate::yang::libyang::sources::Sources;
 use std::ffi::{CStr, CString, c_char, c_void};
 use std::ptr;
@@ -282,7 +283,7 @@ impl Context {
             (!pointer.is_null()).then(|| view::text(self, pointer).into_owned())
         };
         LibyangError {
-            message: view::text(self, item.msg).into_owned(),
+            message: negations::restored(&view::text(self, item.msg)),
             data_path: optional(item.data_path),
             schema_path: optional(item.schema_path),
             line: item.line,

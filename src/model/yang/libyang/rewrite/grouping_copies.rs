@@ -3,7 +3,7 @@
 //! libyang 2.2.8 compiles the augment while it expands that grouping, and so takes the second use
 //! for a recursion. After this error, each augment that uses the grouping gets a copy of its own.
 
-use super::module_text::{Lexer, TokenKind};
+use super::lexer::{Lexer, TokenKind};
 use super::outline::{OutlineStatement, TextPatch, head, local_name, patched};
 use crate::base::text::line_at;
 use crate::yang::libyang::sources::Sources;

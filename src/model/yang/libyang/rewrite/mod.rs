@@ -3,7 +3,9 @@
 pub(super) mod crashes;
 pub(super) mod grouping_copies;
 pub(super) mod invalid_utf8;
+mod lexer;
 pub(super) mod module_text;
+pub(super) mod negations;
 pub(super) mod outline;
 pub(super) mod patterns;
 pub(super) mod when_cycles;

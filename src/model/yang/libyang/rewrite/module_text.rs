@@ -14,6 +14,7 @@
 //!   `compile/expansion.rs` reads it, too.
 //! - `input` and `output` without nodes are removed.
 //! - Some patterns are replaced (`rewrite/patterns.rs`).
+//! - Nested negations in `if-feature` are separated (`rewrite/negations.rs`).
 //! - `include` statements of submodules are removed. Instead, the module includes all submodules,
 //!   also those that only another submodule includes (YANG version 1). libyang searches for
 //!   definitions in the module and in everything that the module includes, so nothing is lost. If a
@@ -21,7 +22,8 @@
 //!   and crashes.
 
 use super::crashes::CrashSigns;
-use super::patterns;
+use super::lexer::{Lexer, TokenKind, YangToken, string_value};
+use super::{negations, patterns};
 use std::ops::Range;
 
 /// The text of a module or submodule, with the statements that are relevant here.
@@ -188,6 +190,12 @@ impl<'t> ModuleText<'t> {
             ("pattern", ..) => {
                 self.replace_pattern(argument);
             }
+            ("if-feature", ..) => {
+                let expression = String::from_iter(self.strings(argument).map(string_value));
+                if let Some(separated) = negations::separated(&expression) {
+                    self.replace_argument(argument, &separated);
+                }
+            }
             ("modifier", _, Some("pattern")) if self.value(argument) == "invert-match" => {
                 let start = open.last().map_or(0, |(_, start)| *start);
                 let of_pattern = self.edits.iter_mut().filter(|edit| edit.range.start > start);
@@ -227,8 +235,12 @@ impl<'t> ModuleText<'t> {
 
     /// Returns the argument of a statement without quotes. Only for names and dates.
     fn value(&self, argument: &[Range<usize>]) -> String {
-        let strings = argument.iter().filter_map(|string| self.text.get(string.clone()));
-        strings.map(|string| string.trim_matches(['"', '\''])).collect()
+        self.strings(argument).map(|string| string.trim_matches(['"', '\''])).collect()
+    }
+
+    /// Returns the strings of an argument with their quotes.
+    fn strings(&self, argument: &[Range<usize>]) -> impl Iterator<Item = &'t str> {
+        argument.iter().filter_map(|string| self.text.get(string.clone()))
     }
 
     /// Marks the prefix of the module itself for removal, before each name in the argument of
@@ -256,25 +268,22 @@ impl<'t> ModuleText<'t> {
     /// Replaces the argument of `pattern` if libyang cannot read it. Strings with line breaks are
     /// left alone, because RFC 7950, 6.1.3, removes white space from them.
     fn replace_pattern(&mut self, argument: &[Range<usize>]) {
-        let mut pattern = String::new();
-        for string in argument {
-            let text = self.text.get(string.clone()).unwrap_or_default();
-            let quote = text.chars().next().filter(|first| matches!(first, '"' | '\''));
-            let end = text.len().saturating_sub(1);
-            let inner = quote.map_or(text, |_| text.get(1..end).unwrap_or_default());
-            match quote {
-                Some('"') if inner.contains('\n') => return,
-                Some('"') => pattern.push_str(&unescaped(inner)),
-                _ => pattern.push_str(inner),
-            }
+        if self.strings(argument).any(|string| string.starts_with('"') && string.contains('\n')) {
+            return;
         }
-        let (Some(first), Some(last)) = (argument.first(), argument.last()) else { return };
+        let pattern = String::from_iter(self.strings(argument).map(string_value));
         if let Some(stand_in) = patterns::stand_in(&pattern) {
-            let range = first.start..last.end;
-            let breaks = self.text.get(range.clone()).unwrap_or_default().matches('\n').count();
-            let text = format!("{}{}", quoted(&stand_in), "\n".repeat(breaks));
-            self.edits.push(TextEdit { range, replacement: Replacement::Text(text) });
+            self.replace_argument(argument, &stand_in);
         }
+    }
+
+    /// Replaces an argument by a value without backslashes, and keeps its line breaks.
+    fn replace_argument(&mut self, argument: &[Range<usize>], value: &str) {
+        let (Some(first), Some(last)) = (argument.first(), argument.last()) else { return };
+        let range = first.start..last.end;
+        let breaks = self.text.get(range.clone()).unwrap_or_default().matches('\n').count();
+        let text = format!("{}{}", quoted(value), "\n".repeat(breaks));
+        self.edits.push(TextEdit { range, replacement: Replacement::Text(text) });
     }
 
     /// Returns the text for libyang, which also includes the submodules `more`.
@@ -330,27 +339,6 @@ impl<'t> ModuleText<'t> {
     }
 }
 
-/// Returns the value of a string in double quotes (RFC 7950, 6.1.3). Other backslashes stand for
-/// themselves (RFC 6020).
-pub(in crate::yang::libyang) fn unescaped(text: &str) -> String {
-    let mut characters = text.chars().peekable();
-    let mut value = String::new();
-    while let Some(character) = characters.next() {
-        let next = characters.peek().copied().filter(|_| character == '\\');
-        let escaped = next.and_then(|next| match next {
-            'n' => Some('\n'),
-            't' => Some('\t'),
-            '"' | '\\' => Some(next),
-            _ => None,
-        });
-        if escaped.is_some() {
-            characters.next();
-        }
-        value.push(escaped.unwrap_or(character));
-    }
-    value
-}
-
 /// Returns a text without backslashes as a string in double quotes.
 fn quoted(text: &str) -> String {
     let text = text.replace('"', "\\\"").replace('\n', "\\n").replace('\t', "\\t");
@@ -368,114 +356,6 @@ pub(crate) fn rewritten(text: &str) -> Option<String> {
         crate::yang::libyang::sources::adaptation("m", text).patches,
     ));
     ModuleText::read(text).map(|module| module.write(&[]))
-}
-
-/// The kind of a token (RFC 7950, 6.1).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::yang::libyang) enum TokenKind {
-    Word,
-    SingleQuoted,
-    DoubleQuoted,
-    /// A `+` between two quoted strings.
-    Plus,
-    Semicolon,
-    Open,
-    Close,
-}
-
-pub(in crate::yang::libyang) struct YangToken {
-    pub(in crate::yang::libyang) kind: TokenKind,
-    /// The range in the text, including quotes.
-    pub(in crate::yang::libyang) range: Range<usize>,
-}
-
-/// Splits a text into tokens and comments.
-pub(in crate::yang::libyang) struct Lexer<'t> {
-    text: &'t str,
-    at: usize,
-    /// True if the last token was a quoted string, so that `+` may follow.
-    after_string: bool,
-}
-
-impl<'t> Lexer<'t> {
-    pub(in crate::yang::libyang) fn new(text: &'t str) -> Self {
-        Self { text, at: 0, after_string: false }
-    }
-
-    fn rest(&self) -> &'t str {
-        self.text.get(self.at..).unwrap_or_default()
-    }
-
-    /// Advances by `length` bytes and returns their range.
-    fn take(&mut self, length: usize) -> Range<usize> {
-        let start = self.at;
-        self.at = start.saturating_add(length).min(self.text.len());
-        start..self.at
-    }
-
-    /// Skips white space and at most one comment, and returns the range of the comment. Returns
-    /// `None` if the comment has no end.
-    pub(in crate::yang::libyang) fn skip_to_token(&mut self) -> Option<Option<Range<usize>>> {
-        let rest = self.rest();
-        self.take(rest.len() - rest.trim_ascii_start().trim_start().len());
-        let rest = self.rest();
-        if rest.starts_with("//") {
-            return Some(Some(self.take(rest.find('\n').unwrap_or(rest.len()))));
-        }
-        match rest.strip_prefix("/*") {
-            Some(comment) => Some(Some(self.take(comment.find("*/")?.saturating_add(4)))),
-            None => Some(None),
-        }
-    }
-
-    /// Returns the token that begins here, or `Some(None)` at the end of the text. Returns `None`
-    /// if a string has no end.
-    pub(in crate::yang::libyang) fn token(&mut self) -> Option<Option<YangToken>> {
-        let rest = self.rest();
-        let Some(first) = rest.chars().next() else { return Some(None) };
-        let (kind, length) = match first {
-            ';' => (TokenKind::Semicolon, 1),
-            '{' => (TokenKind::Open, 1),
-            '}' => (TokenKind::Close, 1),
-            '+' if self.after_string => (TokenKind::Plus, 1),
-            '\'' => (TokenKind::SingleQuoted, rest.get(1..)?.find('\'')?.saturating_add(2)),
-            '"' => (TokenKind::DoubleQuoted, double_quoted(rest)?),
-            _ => (TokenKind::Word, word(rest)),
-        };
-        self.after_string = matches!(kind, TokenKind::SingleQuoted | TokenKind::DoubleQuoted);
-        Some(Some(YangToken { kind, range: self.take(length) }))
-    }
-}
-
-/// Returns the length of the string in double quotes at the beginning of `text`.
-fn double_quoted(text: &str) -> Option<usize> {
-    let bytes = text.as_bytes();
-    let mut at = 1;
-    loop {
-        at += memchr::memchr2(b'"', b'\\', bytes.get(at..)?)?;
-        if bytes.get(at) == Some(&b'"') {
-            return Some(at + 1);
-        }
-
-        // Skip the backslash and the character that it escapes.
-        at += 2;
-    }
-}
-
-/// Returns the length of the unquoted string at the beginning of `text`.
-fn word(text: &str) -> usize {
-    let ends = |(at, c): &(usize, char)| {
-        let rest = || text.get(*at..).unwrap_or_default();
-        c.is_whitespace()
-            || matches!(c, ';' | '{' | '}')
-            || *c == '/' && *at > 0 && (rest().starts_with("//") || rest().starts_with("/*"))
-    };
-    let plain = text
-        .bytes()
-        .take_while(|it| it.is_ascii_alphanumeric() || matches!(it, b'-' | b':'))
-        .count();
-    let rest = text.get(plain..).unwrap_or_default().char_indices();
-    rest.map(|(at, c)| (plain + at, c)).find(ends).map_or(text.len(), |(at, _)| at)
 }
 
 #[cfg(test)]

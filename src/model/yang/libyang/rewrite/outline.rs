@@ -1,9 +1,7 @@
 //! The statements of a module as a tree. Modules can be large, so each user keeps only those that it needs.
 
-use super::module_text::unescaped;
-use super::module_text::{Lexer, TokenKind};
+use super::lexer::{Lexer, TokenKind, string_value};
 use crate::base::limits::DEPTH_MAX;
-use std::borrow::Cow;
 use std::ops::Range;
 
 /// A statement of a module.
@@ -27,7 +25,7 @@ fn is_kept(keyword: &str) -> bool {
         || matches!(keyword, "module" | "submodule" | "import" | "prefix" | "revision-date")
         || matches!(keyword, "grouping" | "uses" | "refine" | "augment" | "input" | "output")
         || matches!(keyword, "deviation" | "deviate" | "if-feature")
-        || keyword == "status"
+        || matches!(keyword, "status" | "unique")
         || keyword.contains(":default-deny-")
         || keyword.ends_with(":initially-local")
         || keyword
@@ -132,11 +130,6 @@ impl OutlineStatement {
 /// Returns a name without its prefix.
 pub(in crate::yang::libyang) fn local_name(name: &str) -> &str {
     name.split_once(':').map_or(name, |(_, local)| local)
-}
-
-fn string_value(token: &str) -> Cow<'_, str> {
-    let inside = |quote| token.strip_prefix(quote)?.strip_suffix(quote);
-    inside('"').map_or_else(|| inside('\'').unwrap_or(token).into(), |it| unescaped(it).into())
 }
 
 /// Returns the name of a module or submodule. It reads only the first two words.

@@ -1,6 +1,7 @@
 //! The content of compiled schemas.
 
 mod compiled_file;
+mod negations;
 mod nested_types;
 mod rewritten;
 mod validation;

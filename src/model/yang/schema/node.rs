@@ -46,7 +46,8 @@ pub struct NodeInfo {
     pub(crate) is_node_local: bool,
     /// True if the node itself has the extension `initially-local` of the module quorate-layout.
     pub(crate) is_initially_local: bool,
-    /// True for `status obsolete`. Such a node works, but is not offered to people.
+    /// True for `status obsolete`. Such a node works, but is not offered to people. It is never mandatory,
+    /// and no constraint on it or below it applies while it has no data.
     pub is_obsolete: bool,
     /// The statement `units` of a leaf or leaf-list, or that of its type.
     pub units: Option<Box<str>>,

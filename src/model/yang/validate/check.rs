@@ -1,6 +1,7 @@
 //! Finds the instances in which rules must be checked, and checks the rules there.
 
 use super::Limit;
+use super::constraints::is_obsolete_and_absent;
 use super::far_reads::IndexedTree;
 use super::index::{Index, RepeatedHashes};
 use super::rules::{RuleId, RuleSet};
@@ -216,7 +217,9 @@ impl<'a> Checker<'_, 'a> {
         let has_entries = touched.is_some_and(|touched| {
             touched.inner.range((child, None)..).next().is_some_and(|((node, _), _)| *node == child)
         });
-        if !some && !has_entries {
+        if !some && !has_entries
+            || is_obsolete_and_absent(self.schema, evaluator.content(parent), child)
+        {
             return Ok(());
         }
         let is_list = matches!(self.schema.node(child).kind, NodeKind::List(_));

@@ -136,7 +136,8 @@ impl<'a> Checker<'_, 'a> {
         Ok(())
     }
 
-    /// Returns whether a child must exist: its case is in use, and its `when` would be true.
+    /// Returns whether a child must exist: it is not obsolete and absent, its case is in use, and its `when`
+    /// would be true.
     fn is_required(
         &self,
         evaluator: &mut Evaluator<'a>,
@@ -145,7 +146,9 @@ impl<'a> Checker<'_, 'a> {
     ) -> Result<bool, EvaluationError> {
         let case = self.schema.node(child).cases.last();
         let content = evaluator.content(parent);
-        if case.is_some_and(|case| !self.is_chosen(content, *case)) {
+        if is_obsolete_and_absent(self.schema, content, child)
+            || case.is_some_and(|case| !self.is_chosen(content, *case))
+        {
             return Ok(false);
         }
         evaluator.whens_would_hold(parent, child)
@@ -393,6 +396,27 @@ pub(super) fn must_error(must: &Must) -> DataError {
     };
     let app_tag = must.error_app_tag.as_deref().unwrap_or("must-violation");
     DataError::new(DataErrorKind::OperationFailed, message).tagged(app_tag)
+}
+
+/// Returns whether a child is obsolete and has no data. It then violates no constraint of its own or of a node
+/// below it, not even with a default, because nobody should have to use it (RFC 7950, 7.21.2).
+pub(super) fn is_obsolete_and_absent(
+    schema: &Schema,
+    parent: ContainerRef<'_>,
+    id: NodeId,
+) -> bool {
+    schema.node(id).is_obsolete && !has_data(schema, parent, id)
+}
+
+/// Returns whether a child has data. The parameters of an operation can have empty containers without
+/// `presence`, which mean nothing. The recursion is as deep as the schema.
+fn has_data(schema: &Schema, parent: ContainerRef<'_>, id: NodeId) -> bool {
+    match parent.get(id) {
+        Some(ChildRef::Container(inner)) if schema.node(id).is_non_presence_container() => {
+            inner.iter().any(|(child, _)| has_data(schema, inner, child))
+        }
+        child => child.is_some(),
+    }
 }
 
 /// Returns whether an instance with this content is a container that does not exist for its own

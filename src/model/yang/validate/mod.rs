@@ -12,6 +12,8 @@ mod index;
 mod index_plan;
 pub(super) mod index_rows;
 mod mounted_paths;
+#[cfg(test)]
+mod obsolete_tests;
 pub mod operation;
 #[cfg(test)]
 #[allow(clippy::string_slice, reason = "what is drawn is known here")]

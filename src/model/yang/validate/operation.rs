@@ -1,6 +1,7 @@
 //! Validation of the input and output of an rpc or action (RFC 7950, 7.14 and 8.1). The errors are
 //! those of a configuration.
 
+use super::constraints::is_obsolete_and_absent;
 use crate::base::limits::VALIDATION_STEPS_MAX;
 use crate::yang::build::{ParsedContent, UNSET, add_entry, add_value};
 use crate::yang::error::{DataError, DataErrorKind};
@@ -31,7 +32,7 @@ pub fn check_parameters(
     if content == ParsedContent::Input {
         check_containers(schema, &mut evaluator, place)?;
     }
-    let checker = ParameterChecker { schema, seed: tree.seed };
+    let checker = ParameterChecker { schema, seed: tree.seed, is_exempt: false };
     let is_output = content == ParsedContent::Output;
     evaluator.output_of = is_output.then_some(id);
     checker.musts(&mut evaluator, node, id)?;
@@ -112,6 +113,8 @@ pub fn parameter_reads(schema: &Schema, operation: NodeId) -> BTreeSet<Option<No
 struct ParameterChecker<'a> {
     schema: &'a Schema,
     seed: Seed,
+    /// True in an obsolete node without data. Its defaults are still added.
+    is_exempt: bool,
 }
 
 impl From<EvaluationError> for DataError {
@@ -132,20 +135,27 @@ impl<'a> ParameterChecker<'a> {
     ) -> Result<Container, DataError> {
         let mut complete = Container::default();
         for id in children {
+            let is_exempt = self.is_exempt
+                || is_obsolete_and_absent(self.schema, evaluator.content(parent), *id);
+            let checker = Self { is_exempt, ..*self };
             let (mut child, mut checked) = (None, Ok(()));
             evaluator.each_instance(parent, *id, &mut |evaluator, node| {
-                checked = self.instance(evaluator, node, *id, &mut child);
+                checked = checker.instance(evaluator, node, *id, &mut child);
                 Ok(checked.is_ok())
             })?;
             checked?;
             if let Some(any @ ChildRef::Any(_)) = evaluator.content(parent).get(*id) {
                 child = Some(any.to_owned());
             }
-            self.number(evaluator, parent, *id, child.as_ref())?;
+            if !is_exempt {
+                self.number(evaluator, parent, *id, child.as_ref())?;
+            }
             child.take_if(|child| matches!(child, Child::Leaf(value) if *value == UNSET));
             child.into_iter().for_each(|child| complete.set(*id, child));
         }
-        self.choices(evaluator, parent, children)?;
+        if !self.is_exempt {
+            self.choices(evaluator, parent, children)?;
+        }
         Ok(complete)
     }
 
@@ -170,7 +180,7 @@ impl<'a> ParameterChecker<'a> {
         }
         self.musts(evaluator, node, id)?;
         if let Some((value, type_id)) = evaluator.value(node).zip(info.type_id()) {
-            if !evaluator.refers_to_something(node, type_id)? {
+            if !self.is_exempt && !evaluator.refers_to_something(node, type_id)? {
                 let message = format!("the instance that \"{value}\" refers to does not exist");
                 let error = DataError::new(DataErrorKind::DataMissing, message);
                 let error = error.tagged("instance-required").at(evaluator.path_of(node));
@@ -198,7 +208,9 @@ impl<'a> ParameterChecker<'a> {
         node: XpathNode,
         id: NodeId,
     ) -> Result<(), DataError> {
-        if super::constraints::skips_musts(self.schema, id, evaluator.content(node)) {
+        if self.is_exempt
+            || super::constraints::skips_musts(self.schema, id, evaluator.content(node))
+        {
             return Ok(());
         }
 

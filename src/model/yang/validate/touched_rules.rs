@@ -158,6 +158,9 @@ impl Collector<'_> {
                             );
                             below.rules.append(&mut self.changed(node, effect).rules);
                         }
+                        // The rules in an obsolete container begin to apply with its first data.
+                        below.all |= *existence == ContainerExistence::Created
+                            && self.schema.node(node).is_obsolete;
                         touched.put(node, None, below);
                     }
                 }

@@ -1,5 +1,6 @@
 //! Finds what libyang drops when it compiles: the extensions of RFC 8341 on statements that are not
-//! schema nodes, those of ConfD, `status`, and the nodes that a feature or a deviation removes.
+//! schema nodes, those of ConfD, `status`, the nodes that a feature or a deviation removes, and the
+//! `unique` statements that name such a node.
 //!
 //! The statements of the modules are followed along with the compiled tree. libyang has accepted them,
 //! so groupings are not circular, and the recursion is as deep as its own.
@@ -26,6 +27,17 @@ pub(in crate::yang::libyang) struct Expansion {
     pub(in crate::yang::libyang) selectors: BTreeMap<Option<usize>, Vec<UniqueSelector>>,
     /// The `if-feature` conditions of each removed node, by its parent in the data and its name.
     pub(in crate::yang::libyang) removed: BTreeMap<(Option<usize>, Box<str>), Vec<String>>,
+    /// The `unique` statements of each list and of its deviations.
+    uniques: BTreeMap<usize, Vec<WrittenUnique>>,
+}
+
+/// A `unique` statement as a module has it.
+struct WrittenUnique {
+    paths: Vec<String>,
+    /// The addresses of its leafs, or `None` if one of them was removed.
+    leafs: Option<Vec<usize>>,
+    /// True in `deviate delete`.
+    is_deletion: bool,
 }
 
 /// A module with the outlines of its text and of its submodules.
@@ -96,6 +108,26 @@ impl Expansion {
             }
         }
         Ok(found)
+    }
+
+    /// Returns the leafs of each `unique` statement that an entry of this list can violate.
+    ///
+    /// One with a removed leaf applies to no entry (RFC 7950, 7.8.3). libyang keeps its other leafs, and
+    /// sometimes the address of the removed one.
+    pub(in crate::yang::libyang) fn uniques(&self, list: NodeView<'_>) -> Vec<Vec<usize>> {
+        let written = self.uniques.get(&list.address()).map_or(&[][..], Vec::as_slice);
+        if written.iter().all(|unique| unique.leafs.is_some()) {
+            return list.uniques();
+        }
+
+        let (deletions, mut kept): (Vec<_>, Vec<_>) =
+            written.iter().partition(|unique| unique.is_deletion);
+        for deletion in deletions {
+            if let Some(at) = kept.iter().position(|unique| unique.paths == deletion.paths) {
+                kept.remove(at);
+            }
+        }
+        kept.into_iter().filter_map(|unique| unique.leafs.clone()).collect()
     }
 }
 
@@ -171,6 +203,7 @@ impl<'a> Expander<'a> {
                 }
                 "uses" => self.uses(&scope, position, &self.added(&scope, passed)),
                 "augment" | "refine" | "deviation" => self.amend(&scope, position),
+                "deviate" => self.record_uniques(&scope, position),
                 "annotate" if !self.annotate(&scope, position, &statement.argument) => {
                     self.found.unapplied.push(statement.argument.clone())
                 }
@@ -201,10 +234,8 @@ impl<'a> Expander<'a> {
         }
         if let Some(inner) = inner {
             self.protect(&inner, &passed);
-
-            // Users never see a choice or case, so its nodes take its status.
-            let is_obsolete = passed.is_obsolete && matches!(&**keyword, "choice" | "case");
-            self.body(scope, &inner, &PassedOn { is_obsolete, ..PassedOn::default() });
+            self.record_uniques(scope, &inner);
+            self.body(scope, &inner, &PassedOn::default());
         } else if matches!(&**keyword, "choice" | "case") {
             let removed =
                 CompiledPosition { parent: position.parent, ..CompiledPosition::default() };
@@ -230,6 +261,41 @@ impl<'a> Expander<'a> {
             self.body(&grouping, position, &self.added(&grouping, passed));
         }
         self.body(scope, position, passed);
+    }
+
+    /// Records the `unique` statements in a `list` or `deviate`.
+    fn record_uniques(&mut self, scope: &LexicalScope<'_>, position: &CompiledPosition<'_>) {
+        let Some(list) = position.node else { return };
+        let statement = scope.statement;
+        for unique in statement.all("unique") {
+            let paths = Vec::from_iter(unique.argument.split_whitespace().map(str::to_owned));
+            let leafs = paths.iter().map(|path| self.descendant(scope, list, path)).collect();
+            let is_deletion = statement.keyword == "deviate" && statement.argument == "delete";
+            let written = WrittenUnique { paths, leafs, is_deletion };
+            self.found.uniques.entry(list.address()).or_default().push(written);
+        }
+    }
+
+    /// Returns the address of the node at a path below a list. A name without a prefix is in the module of the list.
+    fn descendant(
+        &self,
+        scope: &LexicalScope<'_>,
+        list: NodeView<'_>,
+        path: &str,
+    ) -> Option<usize> {
+        let mut node = list;
+        for step in path.split('/') {
+            let (imported, name) = self.resolve(scope, step);
+            let module = if step.contains(':') {
+                imported.unwrap_or(scope.module).view.address()
+            } else {
+                list.module()?.address()
+            };
+            node = node.children().into_iter().find(|child| {
+                *child.name() == *name && child.module().map(ModuleView::address) == Some(module)
+            })?;
+        }
+        Some(node.address())
     }
 
     /// Follows a statement whose argument is a path from `start`.

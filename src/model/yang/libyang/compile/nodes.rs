@@ -48,6 +48,8 @@ struct ParentContext {
     mount: Option<usize>,
     /// True below a node that is no configuration.
     is_state: bool,
+    /// True in an obsolete choice or case. Users never see these, so their nodes take the status.
+    is_obsolete: bool,
 }
 
 impl<'c> SchemaConverter<'_, 'c> {
@@ -107,7 +109,7 @@ impl<'c> SchemaConverter<'_, 'c> {
         self.choices.push(Choice {
             name: view.name(),
             parent: above.parent,
-            mandatory: view.has(ffi::LYS_MAND_TRUE),
+            mandatory: view.has(ffi::LYS_MAND_TRUE) && !outer.is_obsolete,
             config: view.has(ffi::LYS_CONFIG_W) && !above.is_state,
             cases: cases.iter().map(|case| case.name()).collect(),
             default_case: default_case.and_then(|at| u16::try_from(at).ok()),
@@ -133,6 +135,11 @@ impl<'c> SchemaConverter<'_, 'c> {
             above.whens.push(When { expression, module, prefixes, context_up: 1 });
         }
         above.nacm = self.protection(view, above);
+        above.is_obsolete = self.is_obsolete(view, above);
+    }
+
+    fn is_obsolete(&self, view: NodeView<'c>, above: &ParentContext) -> bool {
+        above.is_obsolete || self.expansion.obsolete.contains(&view.address())
     }
 
     fn node(&mut self, view: NodeView<'c>, above: &ParentContext) -> Result<NodeId, CompileError> {
@@ -146,7 +153,7 @@ impl<'c> SchemaConverter<'_, 'c> {
     fn add(&mut self, view: NodeView<'c>, above: &ParentContext) -> Result<NodeId, CompileError> {
         let id = NodeId(number(self.nodes.len())?);
         self.types.mounted = above.mount.map(|_| id);
-        let kind = self.kind(view)?;
+        let kind = self.kind(view, above)?;
         self.selectors.extend(
             self.expansion
                 .selectors
@@ -169,7 +176,7 @@ impl<'c> SchemaConverter<'_, 'c> {
             nacm: self.protection(view, above).unwrap_or(NacmExtension::None),
             is_node_local: view.extension("quorate-extensions", "node-local").is_some(),
             is_initially_local: self.expansion.initially_local.contains(&view.address()),
-            is_obsolete: self.expansion.obsolete.contains(&view.address()),
+            is_obsolete: self.is_obsolete(view, above),
             units: view.units(),
             is_hashed_value: view.extension(OPENCONFIG_EXTENSIONS, HASHED_VALUE).is_some(),
             is_atomic: view.extension(OPENCONFIG_EXTENSIONS, TELEMETRY_ATOMIC).is_some(),
@@ -226,7 +233,7 @@ impl<'c> SchemaConverter<'_, 'c> {
         ]
         .concat();
         let keys = self.mark_keys(view, &children)?;
-        let uniques = self.uniques(view);
+        let uniques = self.uniques(id, view);
         let Some(node) = usize::try_from(id.0).ok().and_then(|at| self.nodes.get_mut(at)) else {
             return Err(too_large("the YANG modules are too large"));
         };
@@ -285,9 +292,13 @@ impl<'c> SchemaConverter<'_, 'c> {
 
     /// Returns the kind of a node. Some of its properties are added later, when its children are
     /// known.
-    fn kind(&mut self, view: NodeView<'c>) -> Result<NodeKind, CompileError> {
+    fn kind(
+        &mut self,
+        view: NodeView<'c>,
+        above: &ParentContext,
+    ) -> Result<NodeKind, CompileError> {
         let module = self.module_of(view);
-        let mandatory = view.has(ffi::LYS_MAND_TRUE);
+        let mandatory = view.has(ffi::LYS_MAND_TRUE) && !self.is_obsolete(view, above);
         let order = if view.has(ffi::LYS_ORDBY_USER) { OrderedBy::User } else { OrderedBy::System };
         Ok(match view.kind() {
             StatementKind::Leaf => NodeKind::Leaf(Leaf {
@@ -357,11 +368,14 @@ impl<'c> SchemaConverter<'_, 'c> {
         Ok(keys)
     }
 
-    fn uniques(&self, view: NodeView<'c>) -> Vec<Vec<NodeId>> {
-        let of_leafs = |leafs: Vec<usize>| {
-            leafs.iter().filter_map(|leaf| self.by_address.get(leaf).copied()).collect()
-        };
-        view.uniques().into_iter().map(of_leafs).collect()
+    /// Returns the `unique` statements of a list that has all their leafs. It lacks those of a module that
+    /// is implemented only on the other side of a mount point.
+    fn uniques(&self, list: NodeId, view: NodeView<'c>) -> Vec<Vec<NodeId>> {
+        // A lower number is that of an earlier copy.
+        let own_leaf =
+            |address: &usize| self.by_address.get(address).copied().filter(|id| *id > list);
+        let statements = self.expansion.uniques(view).into_iter();
+        statements.filter_map(|leafs| leafs.iter().map(own_leaf).collect()).collect()
     }
 
     fn musts(&self, view: NodeView<'c>) -> Box<[Must]> {

@@ -4,6 +4,7 @@ mod compiled_file;
 mod negations;
 mod nested_types;
 mod rewritten;
+mod uniques;
 mod validation;
 
 use super::{CompileError, CompileOptions, compile, compile_for_test};

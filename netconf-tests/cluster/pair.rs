@@ -7,6 +7,7 @@ mod fence;
 mod lone_start;
 mod long;
 mod overlaps;
+mod rejoin;
 mod slow_disk;
 mod stale_users;
 mod status;

@@ -131,6 +131,29 @@ fn only_a_rule_that_names_it_or_its_module_grants_an_operation_of_the_cluster() 
     );
 }
 
+/// A single node has nothing to join, so a permitted request fails for that reason.
+#[test]
+fn rejoin_needs_unlimited_rights_or_a_rule_with_its_name() {
+    check(
+        "with nothing
+         boss c:rejoin{test-only=true} => operation-failed
+         ann c:rejoin{test-only=true} => forbidden /nc:rpc/c:rejoin
+         with for admin; permit *
+         boss c:rejoin{test-only=true} => operation-failed
+         with for admin; deny update /a:box; permit *
+         boss c:rejoin{test-only=true} => forbidden /nc:rpc/c:rejoin
+         root c:rejoin{test-only=true} => operation-failed
+         with permit exec module-name=quorate-cluster
+         ann c:rejoin{test-only=true} => forbidden
+         with permit exec rpc-name=rejoin
+         ann c:rejoin{test-only=true} => operation-failed
+         with deny exec; permit exec rpc-name=rejoin
+         ann c:rejoin{test-only=true} => forbidden
+         with enable-nacm=false
+         ann c:rejoin{test-only=true} => forbidden",
+    );
+}
+
 #[test]
 fn rules_grant_history_and_rollback() {
     check(

@@ -256,7 +256,7 @@ impl RunningNode {
         let pages = monitor.clone().serve(listeners::reserve_monitor(settings)?, signal.clone());
         let mut serving = vec![runtime.spawn(boxed(pages))];
         let (accounts, host_keys) = (reserved.accounts(), reserved.host_keys()?);
-        let Started { running, peers, joining, name, applications, events, clocks } =
+        let Started { running, peers, joining, name, applications, events, clocks, rejoin } =
             start::start(settings, models, &program.participants, host_keys, &runtime)?;
         let engine::RunningEngine { handle, replayed, unfounded, ready, stop, ended } = running;
         let (close_peers, peers_shutdown) = shutdown::channel();
@@ -278,6 +278,7 @@ impl RunningNode {
             applications,
             events,
             clocks,
+            rejoin,
         };
         let sessions = listeners::sessions(settings, parts)?;
         monitor.show(sessions.clone());
@@ -435,7 +436,8 @@ impl RunningNode {
     ) -> anyhow::Error {
         // All members may start again at once, and no client is served until they are back.
         let resumes = matches!(ended, Ok(Err(EngineError::Resume(_))));
-        self.finish_sessions(if resumes {
+        // The reply to a rejoin names the saved file, and may have a long way.
+        self.finish_sessions(if resumes && !self.agent.is_rejoining() {
             Duration::from_millis(RESUME_FINISH_MS)
         } else {
             FINISH_TIMEOUT

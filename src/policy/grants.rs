@@ -7,6 +7,7 @@ use quorate_model::base::identity::Identity;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::nacm::configuration::Nacm;
 use quorate_model::nacm::grants::is_granted_by_name;
+use quorate_model::nacm::rights::Rights;
 use quorate_model::request::access::operation_node;
 use quorate_model::state::operational::cluster::MODULE;
 use quorate_model::yang::schema::{NodeId, Schema};
@@ -20,6 +21,15 @@ pub(crate) const ROLLBACK: &str = "rollback-to-revision";
 pub(crate) const GET_CHANGES: &str = "get-changes";
 /// The operation that needs no grant, because every client can lose a reply.
 const GET_OUTCOME: &str = "get-outcome";
+/// The operation with which a member discards its data.
+const REJOIN: &str = "rejoin";
+
+/// Returns the operation `rejoin` unless these rights suffice for it. It discards all data, whatever the
+/// user may write. So a grant is not enough: the rights must be unlimited, or a rule must name it.
+pub(crate) fn withheld_rejoin(schema: &Schema, rights: Option<&Rights>) -> Option<NodeId> {
+    let limited = rights.filter(|rights| !rights.are_unlimited())?;
+    operation_node(schema, MODULE, REJOIN).filter(|rpc| !limited.permits_by_name(*rpc))
+}
 
 /// The inputs from which the grants of one user follow.
 pub(crate) struct Grants {

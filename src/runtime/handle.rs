@@ -51,6 +51,8 @@ pub(crate) struct AgentHandle {
     /// The times that durable writes to the log took.
     flush_times: Arc<Durations>,
     step_timer: Arc<StepTimer>,
+    /// True while this member prepares to give up its data (PROTOCOL T11).
+    is_rejoining: Arc<AtomicBool>,
 }
 
 /// Measures for how long the thread of the agent has been busy with one step, so that a supervisor
@@ -87,6 +89,24 @@ pub(crate) struct MaybeStale;
 /// that report may have been about this session.
 pub(crate) struct SessionEndEvents(broadcast::Receiver<SessionClose>);
 
+/// The mark of a member that prepares to give up its data. Dropping it removes the mark.
+pub(crate) struct RejoinMark<'a>(Option<&'a AtomicBool>);
+
+impl RejoinMark<'_> {
+    /// Leaves the mark in place until the node starts again.
+    pub(crate) fn keep(mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for RejoinMark<'_> {
+    fn drop(&mut self) {
+        if let Some(is_rejoining) = self.0 {
+            is_rejoining.store(false, Ordering::SeqCst);
+        }
+    }
+}
+
 impl AgentHandle {
     /// Creates a handle. The thread of the agent has the other ends of the channels. There is no
     /// read lease until one is published.
@@ -104,7 +124,19 @@ impl AgentHandle {
             lease,
             flush_times: flushes,
             step_timer,
+            is_rejoining: Arc::default(),
         }
+    }
+
+    /// Returns whether this member prepares to give up its data.
+    pub(crate) fn is_rejoining(&self) -> bool {
+        self.is_rejoining.load(Ordering::SeqCst)
+    }
+
+    /// Marks this member as one that gives up its data. Returns `None` if it is marked already.
+    pub(crate) fn mark_rejoining(&self) -> Option<RejoinMark<'_>> {
+        let was_marked = self.is_rejoining.swap(true, Ordering::SeqCst);
+        (!was_marked).then(|| RejoinMark(Some(&self.is_rejoining)))
     }
 
     /// Returns the read lease, so that the agent can publish new ones.

@@ -458,7 +458,7 @@ fn cluster_object(request: &ClusterRequest) -> Option<String> {
         ClusterRequest::SwitchModels { on_loss } => {
             (*on_loss == OnLoss::Accept).then(|| "accept-loss".to_owned())
         }
-        ClusterRequest::Rejoin { is_test } => is_test.then(|| "(test)".to_owned()),
+        ClusterRequest::Rejoin { is_test, .. } => is_test.then(|| "(test)".to_owned()),
         ClusterRequest::TakeOver { lost, is_test } => {
             Some(lost.join(" ") + if *is_test { " (test)" } else { "" })
         }

@@ -36,6 +36,7 @@ use self::events::EventStream;
 use self::product::Product;
 use self::publisher::Publisher;
 use self::retention::Retention;
+use self::write::rejoin::RejoinParts;
 use self::write::startup::Startup;
 use crate::app_host::Device;
 use crate::app_host::delivery::background;
@@ -136,6 +137,8 @@ pub(crate) struct NodeParts {
     pub(crate) applications: Registry,
     pub(crate) events: EventStream,
     pub(crate) clocks: Arc<MemberClocks>,
+    /// `None` without seeds.
+    pub(crate) rejoin: Option<RejoinParts>,
 }
 
 /// The settings of the service.
@@ -183,6 +186,7 @@ pub(crate) struct SessionService {
     subscribers: events::subscribers::Subscribers,
     home_targets: Arc<HomeTargets>,
     node_files: Arc<NodeFiles>,
+    rejoin: Option<Arc<RejoinParts>>,
     trusted_proxies: Arc<[IpNet]>,
     product: Arc<Product>,
     pub(crate) web_requests: Arc<WebRequests>,
@@ -211,6 +215,7 @@ impl SessionService {
             trusted_proxies: settings.trusted_proxies.into(),
             product: Arc::new(settings.product),
             home_targets: Arc::new(HomeTargets::new(settings.home_transports)),
+            rejoin: parts.rejoin.map(Arc::new),
             shutdown: parts.shutdown,
             admission: parts.admission,
             applications: parts.applications,

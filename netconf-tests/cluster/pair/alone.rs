@@ -108,7 +108,7 @@ fn a_card_that_was_taken_over_on_a_bench_replaces_nothing_on_the_live_one() {
     check_split(&chassis, [&[1, 2], &[1]]);
     chassis.cluster.session(0).edit("running", &routes([3])).ok();
 
-    // A card whose partner vanishes during the rejoin goes on with its data.
+    // A card whose partner has just vanished goes on with its data.
     chassis.agent(0).kill();
     chassis.card(1).refused_command(&["rejoin", "--yes"]);
     chassis.agent(0).run();

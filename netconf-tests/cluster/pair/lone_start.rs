@@ -14,7 +14,11 @@ const ALARM: &str = "major node-1: This card has started without node-0. *\n*\n*
 
 /// Returns a pair with route 1. Each absence check succeeds while its card has the file `is-alone`.
 fn start(wait_s: &str) -> Chassis {
-    let mut chassis = Chassis::start();
+    with_absence_check(Chassis::start(), wait_s)
+}
+
+/// Does the same with a pair that runs already.
+pub(super) fn with_absence_check(mut chassis: Chassis, wait_s: &str) -> Chassis {
     for card in 0..2 {
         let check = chassis.card(card).agent.path("absence-check");
         write_script(&check, "test -e is-alone || { echo $1 is there >&2; exit 1; }");
@@ -31,7 +35,7 @@ fn start(wait_s: &str) -> Chassis {
     chassis
 }
 
-fn cut_power(chassis: &mut Chassis) {
+pub(super) fn cut_power(chassis: &mut Chassis) {
     // A frozen card cannot fence the other.
     for card in 0..2 {
         chassis.agent(card).signal(Signal::STOP);
@@ -41,7 +45,7 @@ fn cut_power(chassis: &mut Chassis) {
     }
 }
 
-fn start_alone(chassis: &mut Chassis, card: usize) {
+pub(super) fn start_alone(chassis: &mut Chassis, card: usize) {
     fs::write(chassis.card(card).agent.path("is-alone"), "").unwrap();
     chassis.agent(card).spawn();
 }

@@ -110,7 +110,7 @@ impl RejoinArguments {
         socket: &Path,
     ) -> anyhow::Result<CommandOutput> {
         let before = status(client)?;
-        call_or_test(client, "rejoin", Vec::new(), self.yes)?;
+        let reply = call_or_test(client, "rejoin", Vec::new(), self.yes)?;
 
         let name = before.member_name.as_deref().unwrap_or_default();
         if !self.yes {
@@ -131,9 +131,11 @@ impl RejoinArguments {
             "the other side has not admitted {name}, so it keeps its data: its log says why"
         );
 
+        let file = reply.value("file");
+        let file = file.unwrap_or("the newest file discarded-*.xml of its data directory");
         let result = format!(
             "{name} has joined the other side, at revision {}.\n\
-             Its former configuration is in the newest file discarded-*.xml of its data directory.\n",
+             Its former configuration is in {file}\n",
             after.revision
         );
         Ok(result.into())

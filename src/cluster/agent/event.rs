@@ -1,6 +1,7 @@
 //! The events that the agent handles, and the answers that it gives.
 
 use crate::agent::effects::MemberList;
+use crate::agent::recovery::split_brain::RejoinPlan;
 use crate::agent::sharing::{ShareAnswer, ShareRequest};
 use crate::level::FeatureLevel;
 use crate::replication::message::Invitee;
@@ -148,6 +149,8 @@ pub enum Answer {
     VipPermit(u64, Option<FenceCommand>),
     /// The answer to `SessionEvent::EarlierRevision`: running at this revision.
     EarlierRevision(Revision, RevisionHandle),
+    /// The answer to a test of the operation `rejoin`.
+    RejoinPlan(Box<RejoinPlan>),
     /// An answer to `SessionEvent::Share`.
     Shared(ShareAnswer),
     /// At least one error, in the order for the reply. Nothing was changed, unless the error is

@@ -1,6 +1,7 @@
 //! Backups, and the repair of a member or a cluster that has lost data.
 
 pub(crate) mod backup;
+pub(super) mod discarded;
 pub(super) mod diverged;
 pub(crate) mod factory_reset;
 pub(super) mod next_start;

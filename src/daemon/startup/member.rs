@@ -8,11 +8,10 @@ use super::seeds::SeedOutcome;
 use super::start::FOUNDER;
 use crate::app_host::delivery::applications_file::{Replacement, record_replacement};
 use crate::daemon::configuration::{Join, LocalData, Settings};
-use crate::daemon::file_series::FileSeries;
-use crate::daemon::file_series::delete_oldest;
 use crate::daemon::readiness::Supervisor;
+use crate::daemon::recovery::discarded::export;
 use crate::daemon::recovery::{next_start, rejoin};
-use crate::limits::{DISCARDED_FILES_MAX, FOLLOW_WAIT_S, JOIN_TIMEOUT_S};
+use crate::limits::{FOLLOW_WAIT_S, JOIN_TIMEOUT_S};
 use crate::peer::join::{JoinSettings, Joined, join};
 use crate::peer::security::authority::{Credentials, MemberName, fingerprint};
 use crate::peer::{read_credentials, write_credentials};
@@ -37,8 +36,6 @@ use tokio::runtime::Runtime;
 /// File with the digest of the token that this member joined with. With it, a restart with the same
 /// arguments is not taken for a request to join again.
 const JOINED_WITH: &str = "joined-with";
-/// The beginning of the names of files with the configuration of a node before it joined.
-const DISCARDED: &str = "discarded-";
 /// The maximum time to wait for the member that is asked to admit this node. When a quarantined
 /// node joins again, the limit is for all members together.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(JOIN_TIMEOUT_S);
@@ -328,7 +325,7 @@ impl MembershipSetup<'_> {
 
     /// Saves the configuration of this node to a file. If there is none, or if it cannot be read,
     /// does nothing.
-    fn save(&self, previous: &MemberIdentity) -> anyhow::Result<()> {
+    pub(super) fn save(&self, previous: &MemberIdentity) -> anyhow::Result<()> {
         let state = match self.local_state(previous) {
             Ok(state) => state,
             Err(error) => {
@@ -425,25 +422,6 @@ fn digest_of(token: &JoinToken) -> String {
     fingerprint(token.to_string().as_bytes()).to_string()
 }
 
-/// Writes running to a file that `--initial-config` accepts, and returns the name of the file. An
-/// interrupted attempt to join may have written the same file already.
-fn export(disk: &dyn Disk, revision: u64, text: &[u8]) -> Result<String, DiskError> {
-    let files = disk.list()?;
-    let mut file = format!("{DISCARDED}{revision}.xml");
-    let mut number: u64 = 2;
-    while files.contains(&file) {
-        let size = usize::try_from(disk.size(&file)?).unwrap_or(usize::MAX);
-        if read_file(disk, &file, size).is_ok_and(|saved| saved == text) {
-            return Ok(file);
-        }
-        file = format!("{DISCARDED}{revision}-{number}.xml");
-        number = number.saturating_add(1);
-    }
-    replace_file(disk, &file, text)?;
-    delete_oldest(disk, FileSeries { prefix: DISCARDED, max: DISCARDED_FILES_MAX }, &file)?;
-    Ok(file)
-}
-
 fn secret() -> anyhow::Result<[u8; 16]> {
     let wide = u128::from(random::number()?) << 64 | u128::from(random::number()?);
     Ok(wide.to_le_bytes())
@@ -501,27 +479,4 @@ fn start_again(disk: &dyn Disk, credentials: Option<Credentials>) -> anyhow::Res
         keeps_data,
         init: None,
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::export;
-    use crate::runtime::disk::RealDisk;
-
-    #[test]
-    fn the_same_configuration_is_saved_once() {
-        let directory = tempfile::tempdir().unwrap();
-        let disk = RealDisk::open(directory.path()).unwrap();
-        for (text, expected) in [
-            ("<a/>", "discarded-7.xml"),
-            ("<a/>", "discarded-7.xml"),
-            ("<b/>", "discarded-7-2.xml"),
-            ("<a/>", "discarded-7.xml"),
-            ("<b/>", "discarded-7-2.xml"),
-        ] {
-            let file = export(&disk, 7, text.as_bytes()).unwrap();
-            assert_eq!(file, expected);
-            assert_eq!(std::fs::read_to_string(directory.path().join(file)).unwrap(), text);
-        }
-    }
 }

@@ -7,8 +7,9 @@ use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::seeds::SeedSettings;
 use crate::daemon::engine::RunningEngine;
 use crate::daemon::readiness::Supervisor;
-use crate::daemon::recovery::next_start;
+use crate::daemon::recovery::{discarded, next_start};
 use crate::limits::{NEXT_ADDRESS_MS, REJOIN_WAIT_MS};
+use crate::peer::discovery::other_side::SeedProbe;
 use crate::peer::discovery::search::{ClusterSearch, NO_OWN_SEED, SearchResult};
 use crate::peer::discovery::seeds::{ClusterSecret, TokenRequest, remind_seeds};
 use crate::peer::join::Joined;
@@ -17,6 +18,7 @@ use crate::peer::security::authority::{self, Credentials, KeyOrCertificate};
 use crate::runtime::clock;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::tasks::boxed;
+use crate::service::write::rejoin::RejoinParts;
 use anyhow::Context;
 use quorate_cluster::agent::SeedParameters;
 use quorate_cluster::agent::effects::NextStart;
@@ -28,6 +30,7 @@ use quorate_model::base::cluster::timing::Timing;
 use quorate_model::base::ids::Lineage;
 use quorate_model::base::time::Timestamp;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::{oneshot, watch};
@@ -131,8 +134,7 @@ pub(super) fn join(
     known: Option<&(MemberIdentity, Option<Credentials>)>,
 ) -> anyhow::Result<SeedOutcome> {
     let (disk, previous) = (&**setup.disk, known.map(|(identity, _)| identity));
-    let comeback =
-        previous.zip(next_start::read(disk)?).and_then(|(own, next)| RejoinPlan::new(own, next));
+    let comeback = prepare_comeback(setup, previous)?;
     let was_member = comeback.is_some();
     let RejoinPlan { ended, contact, is_optional } = comeback.unwrap_or_default();
     if !was_member
@@ -195,6 +197,49 @@ pub(super) fn join(
         setup.runtime.block_on(socket.close())?;
     }
     Ok(outcome)
+}
+
+/// Returns the stored plan of a previous member. An operator's request ends here unless the data are
+/// saved, because changes may have followed the copy that the request has made.
+fn prepare_comeback(
+    setup: &MembershipSetup<'_>,
+    previous: Option<&MemberIdentity>,
+) -> anyhow::Result<Option<RejoinPlan>> {
+    let Some((own, next)) = previous.zip(next_start::read(&**setup.disk)?) else { return Ok(None) };
+    let plan = RejoinPlan::new(own, next);
+
+    if plan.as_ref().is_some_and(|plan| plan.is_optional)
+        && let Err(error) = setup.save(own)
+    {
+        let reason = format!("{error:#}");
+        tracing::error!(reason, "could not save the configuration, so this node does not rejoin");
+        return Ok(None);
+    }
+    Ok(plan)
+}
+
+/// Returns the parts for the operation `rejoin`, if this node has seeds.
+pub(super) fn rejoin_parts(
+    setup: &MembershipSetup<'_>,
+    secret: Option<ClusterSecret>,
+    own_address: &str,
+) -> anyhow::Result<Option<RejoinParts>> {
+    let Some((seeds, secret)) = setup.settings.cluster.seeds.as_ref().zip(secret) else {
+        return Ok(None);
+    };
+    let probe =
+        SeedProbe { seeds: seeds.addresses.clone(), secret, own_address: own_address.to_owned() };
+
+    // A session that outlives this node must not keep the directory locked.
+    let disk = Arc::downgrade(setup.disk);
+    let directory = std::path::absolute(&setup.settings.data_dir)?;
+    Ok(Some(RejoinParts {
+        probe,
+        save: Box::new(move |plan| {
+            let disk = disk.upgrade().context("the agent has ended")?;
+            Ok(discarded::save_planned(&*disk, plan)?.map(|file| directory.join(file)))
+        }),
+    }))
 }
 
 /// Asks one member after the other to admit this node. The error has the reasons of all.

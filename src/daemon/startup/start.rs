@@ -34,6 +34,7 @@ use crate::runtime::random;
 use crate::runtime::tasks::boxed;
 use crate::service::auth::hashing::new_hash_text;
 use crate::service::events::{EventStream, EventWriter};
+use crate::service::write::rejoin::RejoinParts;
 use anyhow::Context;
 use quorate_cluster::agent::effects::MemberList;
 use quorate_cluster::agent::input::AgentInit;
@@ -79,6 +80,7 @@ pub(crate) struct Started {
     pub(crate) applications: Registry,
     pub(crate) events: EventStream,
     pub(crate) clocks: Arc<MemberClocks>,
+    pub(crate) rejoin: Option<RejoinParts>,
 }
 
 /// Opens the data directory, joins a cluster if the settings say so, and starts the agent's thread.
@@ -264,6 +266,7 @@ pub(crate) fn start(
         find_mismatches,
         rules: Rules::default(),
     };
+    let rejoin = super::seeds::rejoin_parts(&setup, secret, &address)?;
     let agent = RecordedAgent::new(start, settings.record.as_deref())?;
     let (handle, peer_events, peers) = peer::open(PeerSettings {
         local: local_member(&identity, schema, &address),
@@ -329,6 +332,7 @@ pub(crate) fn start(
         applications,
         events,
         clocks,
+        rejoin,
     })
 }
 

@@ -527,6 +527,7 @@ fn service(
         applications: Registry::new(tokio::sync::mpsc::channel(1).0, []),
         events: Default::default(),
         clocks: Default::default(),
+        rejoin: None,
     };
     let settings = ServiceSettings {
         limits,

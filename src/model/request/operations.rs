@@ -338,8 +338,9 @@ pub enum ClusterRequest {
     FallBack { revision: u64 },
     /// Lets this member go on alone. The reply contains `revision`, `connected` and `warning`.
     TakeOver { lost: Vec<String>, is_test: bool },
-    /// Lets this member give up its data, and join the other side of a split.
-    Rejoin { is_test: bool },
+    /// Lets this member give up its data, and join the other side of a split. The session refuses it if
+    /// `member` names another one. The reply contains `file`.
+    Rejoin { member: Option<String>, is_test: bool },
     /// Begins a snapshot for a backup. The reply contains `index`, `revision` and `data-directory`.
     TakeSnapshot,
     /// Removes this member from its cluster, and deletes all its data.
@@ -369,11 +370,7 @@ impl ClusterRequest {
     pub fn needs_console(&self) -> bool {
         matches!(
             self,
-            Self::FallBack { .. }
-                | Self::TakeOver { .. }
-                | Self::Rejoin { .. }
-                | Self::TakeSnapshot
-                | Self::FactoryReset
+            Self::FallBack { .. } | Self::TakeOver { .. } | Self::TakeSnapshot | Self::FactoryReset
         )
     }
 

@@ -3,6 +3,7 @@
 
 use crate::peer::PeerEvent;
 use crate::peer::connect::{peer_key, read_opening, write_opening};
+use crate::peer::discovery::other_side::own_summary;
 use crate::peer::discovery::seeds::{Requester, SeedReply, SeedRequest};
 use crate::peer::frame::FrameError;
 use crate::peer::greeting::{Greeting, OpeningFrame, TAKEN_OVER, sanitize_line};
@@ -97,7 +98,7 @@ pub(in crate::peer) async fn has_other_lineage(ctx: &PeerContext, address: &str)
 
 /// Returns the description of this side for a comparison with a foreign cluster.
 pub(in crate::peer) fn own_side(ctx: &PeerContext) -> ClusterSummary {
-    ClusterSummary::from_state(&ctx.agent.view().cluster, ctx.local.address.clone(), clock::now())
+    own_summary(&ctx.agent, &ctx.local.address)
 }
 
 /// Returns the side of this seed for a requester that has proved the secret.

@@ -1,7 +1,7 @@
 //! Authorizes the operations of the cluster and the use of earlier revisions (`policy::grants`).
 
 use super::access::Authorized;
-use crate::policy::grants::{Grants, ROLLBACK};
+use crate::policy::grants::{Grants, ROLLBACK, withheld_rejoin};
 use crate::service::ClientSession;
 use quorate_model::request::access::{operation_denied, operation_node};
 use quorate_model::request::error::RequestError;
@@ -22,7 +22,16 @@ impl ClientSession {
         if matches!(request, ClusterRequest::Outcome { .. }) {
             return self.authorize(&self.service.agent.view(), MODULE, request.name()).await;
         }
-        self.authorize_cluster_operation(request.name()).await
+
+        let access = self.authorize_cluster_operation(request.name()).await?;
+        if matches!(request, ClusterRequest::Rejoin { .. })
+            && let Some(rpc) = withheld_rejoin(self.schema(), access.rights().map(Arc::as_ref))
+        {
+            let message = "this operation discards all data of this node, so it needs unlimited \
+                           rights, or a rule that permits the rpc-name rejoin";
+            return Err(self.log_if_denied(&access, operation_denied(Some(rpc), message)));
+        }
+        Ok(access)
     }
 
     /// Checks that the user may use the cluster operation with this name.
@@ -65,6 +74,7 @@ impl ClientSession {
         self.compute(move |_, steps| {
             let mut forbidden = grants.denied(steps)?;
             forbidden.extend(rights.iter().flat_map(|rights| rights.forbidden_operations()));
+            forbidden.extend(withheld_rejoin(&grants.schema, rights.as_deref()));
             Ok(forbidden)
         })
         .await

@@ -7,6 +7,7 @@ pub(crate) mod draft;
 mod files;
 mod hidden_data;
 mod partial_lock;
+pub(crate) mod rejoin;
 pub(crate) mod requests;
 pub(crate) mod resources;
 mod restoring;

@@ -15,6 +15,7 @@ use crate::service::audit::confirm_timeout_s;
 use crate::service::auth::host_keys;
 use crate::service::authorization::access::Authorized;
 use crate::service::write::commit::changes_running;
+use crate::service::write::rejoin::Rejoin;
 use crate::service::write::restoring::send_admitted;
 use crate::service::write::site_flip::SiteFlip;
 use crate::service::write::startup::{STARTUP_NEEDS_SINGLE, Startup};
@@ -252,6 +253,11 @@ impl ClientSession {
             ClusterRequest::Flip { site, is_forced } => {
                 let flip = SiteFlip { session: self, access, is_forced: *is_forced };
                 Box::pin(flip.to_site(site)).await
+            }
+            ClusterRequest::Rejoin { member, is_test } => {
+                let member = member.as_deref();
+                let rejoin = Rejoin { session: self, access, member, is_test: *is_test };
+                Box::pin(rejoin.run(options)).await
             }
             ClusterRequest::RetryApplication { name, member } => {
                 let unapplied =

@@ -107,7 +107,9 @@ impl Agent {
                 );
             }
             SessionEvent::Cluster {
-                session, request: ClusterRequest::Rejoin { is_test }, ..
+                session,
+                request: ClusterRequest::Rejoin { is_test, .. },
+                ..
             } if self.session.identity_of(session).recovery => {
                 return self.rejoin(reply, is_test);
             }

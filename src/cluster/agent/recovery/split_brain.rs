@@ -13,12 +13,19 @@ use crate::replication::state::State;
 use crate::rules::Rule;
 use quorate_model::base::advice::superseded;
 use quorate_model::base::cluster::join_token::JoinToken;
-use quorate_model::base::ids::{Digest, Incarnation, LogIndex};
+use quorate_model::base::ids::{Digest, Incarnation, LogIndex, Revision};
 use quorate_model::base::limits::MEMBERS_MAX;
 use quorate_model::base::time::Timestamp;
 use quorate_model::state::cluster::split::OtherCluster;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Tree;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The reason why a member keeps its data, although an operator has asked it to rejoin.
+pub const CANNOT_ADMIT: &str = "the other side does not answer, has no leader, or is giving up its own \
+     data, so this node keeps its data. See the status there, and `man quorate-lost-majority`";
 
 /// The members of other clusters that this one has seen recently, by their addresses.
 #[derive(Debug, Clone, Default)]
@@ -29,6 +36,38 @@ struct ForeignMember {
     last_seen: Timestamp,
     /// The last report on its cluster, with the time.
     other_cluster: Option<(OtherCluster, Timestamp)>,
+}
+
+/// The task that a rejoin would store, and the data that it would discard.
+#[derive(Debug, Clone)]
+pub struct RejoinPlan {
+    pub request: RejoinRequest,
+    pub revision: Revision,
+    /// The view of this member after its whole log.
+    pub running: Tree,
+    /// The models of `running`.
+    pub schema: Arc<Schema>,
+}
+
+impl RejoinPlan {
+    fn new(ctx: &AgentContext, request: RejoinRequest) -> Self {
+        let last = state_after_log(ctx);
+        let state = last.as_ref().unwrap_or(&ctx.state);
+        Self {
+            revision: state.revision,
+            running: state.view(request.incarnation),
+            schema: state.shared_models(&ctx.schema),
+            request,
+        }
+    }
+}
+
+impl PartialEq for RejoinPlan {
+    fn eq(&self, other: &Self) -> bool {
+        self.request == other.request
+            && self.revision == other.revision
+            && self.running == other.running
+    }
 }
 
 impl ForeignMembers {
@@ -176,28 +215,37 @@ impl Agent {
         Some(JoinToken { secret, authority: Digest(Sha256::digest(certificate).into()) })
     }
 
-    /// Carries out the operation `rejoin`: an operator discards the data of this member.
+    /// Carries out the operation `rejoin`: an operator discards the data of this member. A test only
+    /// returns the plan, with which the session saves these data first.
     pub(in crate::agent) fn rejoin(&mut self, reply: ReplyTo, is_test: bool) {
-        let next = match plan_rejoin(&self.ctx) {
-            Ok(next) => next,
+        let request = match rejoin_request(&self.ctx) {
+            Ok(request) => request,
             Err(why) => {
                 return self.ctx.answer(reply, Answer::Errors(vec![errors::operation_failed(why)]));
             }
         };
 
-        if !is_test {
-            self.session.stop_for_restart(&mut self.ctx, next, "the rejoin is prepared");
+        if is_test {
+            let plan = RejoinPlan::new(&self.ctx, request);
+            return self.ctx.answer(reply, Answer::RejoinPlan(Box::new(plan)));
         }
+
+        let next = NextStart::Rejoin(request);
+        self.session.stop_for_restart(&mut self.ctx, next, "the rejoin is prepared");
         self.ctx.answer(reply, Answer::Ok);
     }
 }
 
 /// Returns the task with which the next start joins the other side, or why it could not.
-fn plan_rejoin(ctx: &AgentContext) -> Result<NextStart, &'static str> {
+fn rejoin_request(ctx: &AgentContext) -> Result<RejoinRequest, &'static str> {
     let now = ctx.now.monotonic;
     let foreign = &ctx.info.foreign_members;
     let is_split = !foreign.addresses(now).is_empty();
     if !is_split && ctx.phase != Phase::Quarantined {
+        if ctx.pair.is_split() {
+            return Err("the cards are still members of one cluster, so you must remove one of \
+                        them: see `man quorate-split`");
+        }
         return Err("this node has no contact with a second cluster, so there is nothing to join");
     }
     if ctx.parameters.seeds.count == 0 {
@@ -214,11 +262,8 @@ fn plan_rejoin(ctx: &AgentContext) -> Result<NextStart, &'static str> {
         let other = ctx.state.members.iter().find(|member| member.incarnation != incarnation);
         other.map(|member| member.address.to_string())
     };
-    let address = address.ok_or(
-        "the other cluster has no leader, or does not answer, so it cannot admit this node. Start \
-         its members, or take over there: see `man quorate-lost-majority`",
-    )?;
-    Ok(NextStart::Rejoin(RejoinRequest { lineage, incarnation, address, leaves_lineage: is_split }))
+    let address = address.ok_or(CANNOT_ADMIT)?;
+    Ok(RejoinRequest { lineage, incarnation, address, leaves_lineage: is_split })
 }
 
 /// Returns whether a survivor has every change in the log of this member.

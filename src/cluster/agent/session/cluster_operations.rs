@@ -163,7 +163,7 @@ impl SessionRole {
                 });
                 return Ok(None);
             }
-            ClusterRequest::Rejoin { is_test } => {
+            ClusterRequest::Rejoin { is_test, .. } => {
                 ctx.role_events.push(RoleEvent::RejoinRequested { reply: from.reply, is_test });
                 return Ok(None);
             }

@@ -252,15 +252,20 @@ pub trait ClusterInput: OperationInput {
     }
 
     fn rejoin(&mut self) -> Result<ClusterRequest, Self::Error> {
+        let mut member = None;
         let mut test_only = None;
         self.parameters("rejoin", NAMESPACE, &mut |input, name| match name {
+            "member" => {
+                member = Some(input.chars(name, 1..=NODE_NAME_BYTES_MAX)?);
+                Ok(())
+            }
             "test-only" => {
                 test_only = Some(input.one_of(name, &BOOLEAN)?);
                 Ok(())
             }
             _ => Err(unknown_element(name).into()),
         })?;
-        Ok(ClusterRequest::Rejoin { is_test: required(test_only, "test-only")? })
+        Ok(ClusterRequest::Rejoin { member, is_test: required(test_only, "test-only")? })
     }
 
     fn take_over(&mut self) -> Result<ClusterRequest, Self::Error> {

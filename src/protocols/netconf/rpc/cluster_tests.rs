@@ -86,7 +86,10 @@ fn every_operation_is_parsed() {
     check("fall-back", "<revision>7</revision>", ClusterRequest::FallBack { revision: 7 });
     let takeover = ClusterRequest::TakeOver { lost: vec![text("n2"), text("n3")], is_test: false };
     check("take-over", "<lost>n2</lost><lost>n3</lost><test-only>false</test-only>", takeover);
-    check("rejoin", "<test-only>true</test-only>", ClusterRequest::Rejoin { is_test: true });
+    let rejoin = ClusterRequest::Rejoin { member: None, is_test: true };
+    check("rejoin", "<test-only>true</test-only>", rejoin);
+    let rejoin = ClusterRequest::Rejoin { member: Some(text("n2")), is_test: false };
+    check("rejoin", "<member>n2</member><test-only>false</test-only>", rejoin);
 }
 
 #[test]

@@ -27,8 +27,8 @@ const AGENT_MODULES: [&str; 8] = [
 ];
 
 /// The operations of the cluster that only the subcommands of `quorate` use safely, with their checks.
-const CONSOLE_OPERATIONS: [&str; 6] =
-    ["factory-reset", "fall-back", "get-support-archive", "rejoin", "take-over", "take-snapshot"];
+const CONSOLE_OPERATIONS: [&str; 5] =
+    ["factory-reset", "fall-back", "get-support-archive", "take-over", "take-snapshot"];
 
 /// The nodes that a path may contain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -287,13 +287,8 @@ fn an_administrator_over_ssh_cannot_use_the_commands_of_the_console() {
     let mut cluster = Cluster::new(1);
     let at = cluster.open(1);
     let back = ClusterRequest::FallBack { revision: 0 };
-    for request in [
-        back,
-        takeover(&[]),
-        ClusterRequest::Rejoin { is_test: true },
-        ClusterRequest::TakeSnapshot,
-        ClusterRequest::FactoryReset,
-    ] {
+    for request in [back, takeover(&[]), ClusterRequest::TakeSnapshot, ClusterRequest::FactoryReset]
+    {
         let reply = cluster.cluster(at, request);
         let Some(Answer::Errors(errors)) = cluster.answer(1, reply) else { panic!("no errors") };
         assert_eq!(errors[0].tag, ErrorTag::AccessDenied);

@@ -124,7 +124,7 @@ fn a_connected_member_with_a_newer_change_does_not_follow() {
 #[test]
 #[ignore = "slow"]
 fn rejoin_is_refused_unless_another_cluster_can_admit_the_node() {
-    let rejoin = || ClusterRequest::Rejoin { is_test: true };
+    let rejoin = || ClusterRequest::Rejoin { member: None, is_test: true };
     let meeting = |has_leader| {
         let side = OtherCluster { has_leader, keeps_addresses: false };
         Input::ForeignMember("n9:8830".to_owned(), Some(side))
@@ -138,6 +138,7 @@ fn rejoin_is_refused_unless_another_cluster_can_admit_the_node() {
     cluster.check_refused(1, rejoin(), "has no leader");
 
     check(&mut cluster, 1, meeting(true), false);
-    assert_eq!(cluster.at_console(1, rejoin()), Answer::Ok);
+    let Answer::RejoinPlan(plan) = cluster.at_console(1, rejoin()) else { panic!("no plan") };
+    assert_eq!(plan.request.address, "n9:8830");
     assert_eq!(cluster.nodes[&1].fatal, None);
 }

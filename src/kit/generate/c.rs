@@ -3,8 +3,8 @@
 //! Each function and table has the name of its type or place and one more word, so no two collide.
 
 use super::c_functions::PlaceFunctions;
-use super::names::{C_WORDS, Name, Namespace};
-use super::plan::{Content, Enumeration, Field, Occurrence, Plan, Record};
+use super::names::{C_WORDS, Name};
+use super::plan::{Content, Enumeration, Occurrence, Plan, Record};
 use super::text::{emit, filled, quoted};
 use crate::app_protocol::generated_types::Shape;
 
@@ -19,8 +19,7 @@ pub(super) fn header(plan: &Plan) -> String {
     emit!(code, "#include <quorate.h>\n#include <stdbool.h>\n#include <stdint.h>\n");
     emit!(code, "#ifdef __cplusplus\nextern \"C\" {{\n#endif");
 
-    let mut constants = Namespace::default();
-    plan.enumerations.iter().for_each(|it| enumeration(&mut code, &plan.name, it, &mut constants));
+    plan.enumerations.iter().for_each(|it| enumeration(&mut code, &plan.name, it));
     plan.records.iter().for_each(|it| record(&mut code, &plan.name, it));
     plan.places.iter().for_each(|it| PlaceFunctions::new(&plan.name, it).declare(&mut code));
 
@@ -44,12 +43,7 @@ pub(super) fn tag(prefix: &str, name: &Name) -> String {
     format!("{prefix}_{}", name.snake())
 }
 
-fn enumeration(
-    code: &mut String,
-    prefix: &str,
-    enumeration: &Enumeration,
-    constants: &mut Namespace,
-) {
+fn enumeration(code: &mut String, prefix: &str, enumeration: &Enumeration) {
     let tag = tag(prefix, &enumeration.name);
     let names = enumeration.values.iter().map(|value| &value.0);
     code.push('\n');
@@ -60,21 +54,18 @@ fn enumeration(
         return structure(code, &tag, &members.collect::<String>());
     }
 
-    let mut constant =
-        |name: &str| constants.take(Name::from_text(&format!("{tag} {name}")), None).upper();
     emit!(code, "enum {tag} {{");
-    emit!(
-        code,
-        "    {}, /* A value of a later revision, or of another module. */",
-        constant("unlisted")
-    );
-    names.for_each(|name| emit!(code, "    {},", constant(&name.snake())));
+    let mut remark = " /* A value of a later revision, or of another module. */";
+    for constant in &enumeration.constants_in_c {
+        emit!(code, "    {}_{},{remark}", prefix.to_uppercase(), constant.upper());
+        remark = "";
+    }
     emit!(code, "}};\nconst char *{tag}_name(enum {tag} value);");
 }
 
 fn record(code: &mut String, prefix: &str, record: &Record) {
     let mut members = String::new();
-    for (field, count) in with_counts(record) {
+    for field in &record.fields {
         let single = type_of(prefix, &field.content);
         let type_ = match (field.occurrence, &field.content) {
             (Occurrence::Many, Content::Scalar(Shape::Text)) => format!("{single}const *"),
@@ -88,8 +79,8 @@ fn record(code: &mut String, prefix: &str, record: &Record) {
             description += &format!(" The value 1 means 0.{:0>1$}.", 1, usize::from(digits));
         }
         comment(&mut members, "    ", &description);
-        emit!(members, "    {type_}{};", field.name.member(C_WORDS));
-        count.iter().for_each(|count| emit!(members, "    size_t {count};"));
+        emit!(members, "    {type_}{};", field.name_in_c.member(C_WORDS));
+        field.count_in_c.iter().for_each(|count| emit!(members, "    size_t {};", count.snake()));
     }
 
     code.push('\n');
@@ -101,18 +92,6 @@ fn structure(code: &mut String, tag: &str, members: &str) {
     // C has no empty structures.
     let members = if members.is_empty() { "    char unused;\n" } else { members };
     emit!(code, "struct {tag} {{\n{members}}};");
-}
-
-/// Returns the fields, and for each array the name of the member with its length.
-fn with_counts(record: &Record) -> impl Iterator<Item = (&Field, Option<String>)> {
-    let mut names = Namespace::default();
-    for field in &record.fields {
-        names.take(field.name.clone(), None);
-    }
-    record.fields.iter().map(move |field| {
-        let count = || names.take(field.name.and("count"), Some(field.name.and("length"))).snake();
-        (field, (field.occurrence == Occurrence::Many).then(count))
-    })
 }
 
 fn type_of(prefix: &str, content: &Content) -> String {
@@ -153,18 +132,18 @@ fn record_table(code: &mut String, prefix: &str, record: &Record) {
     let offset = |member: String| format!("offsetof(struct {tag}, {member})");
 
     emit!(code, "\nstatic const quorate_node {tag}_nodes[] = {{");
-    for (field, count) in with_counts(record) {
+    for field in &record.fields {
         let occurrence = match field.occurrence {
             Occurrence::Always => "ALWAYS",
             Occurrence::Optional => "OPTIONAL",
             Occurrence::Many => "MANY",
         };
         let type_ = table_of(prefix, &field.content);
-        let count = count.map_or("0".to_owned(), offset);
+        let count = field.count_in_c.as_ref().map(Name::snake).map_or("0".to_owned(), offset);
         let default = field.default.as_deref().map_or("NULL".to_owned(), string);
 
         emit!(code, "    {{\"{}\", {type_}, QUORATE_{occurrence},", field.json_name);
-        emit!(code, "     {}, {count}, {default}}},", offset(field.name.member(C_WORDS)));
+        emit!(code, "     {}, {count}, {default}}},", offset(field.name_in_c.member(C_WORDS)));
     }
     end_table(code, &tag, "RECORD", "struct");
 }

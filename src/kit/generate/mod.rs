@@ -1,17 +1,25 @@
 //! `quorate models generate`: writes types and registration functions for parts of the models.
 //!
-//! `plan` decides on the types and their names, and each language prints them. The conversions are
-//! in the client libraries, so the output consists of declarations.
+//! `planner` decides on the types and their names, and each language prints them. The conversions
+//! are in the client libraries, so the output consists of declarations. `claims` has the rule by
+//! which names keep their meaning.
 
 mod c;
 mod c_functions;
+mod claims;
+mod declarations;
+mod global_names;
+mod member_names;
 mod names;
 mod plan;
 mod planner;
 mod project;
 mod python;
 mod rust;
+#[cfg(test)]
+mod tests;
 mod text;
+mod value_types;
 
 pub(crate) use self::plan::Plan;
 pub(crate) use self::project::{client_library, project};

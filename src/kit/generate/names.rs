@@ -1,6 +1,4 @@
-//! Turns the names of YANG into identifiers that are valid and distinct in each language.
-
-use std::collections::BTreeSet;
+//! Turns the names of YANG into identifiers that are valid in each language.
 
 /// The keywords of C and C++, and the lowercase macros of usual headers and compilers.
 pub(super) const C_WORDS: &str = "alignas alignof and and_eq asm auto bitand bitor bool break case \
@@ -27,10 +25,6 @@ const MODULE_WORDS: &str = "abc alloc array client code collections copy core da
 /// Lowercase words of letters and digits. The first one begins with a letter.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Name(Vec<String>);
-
-/// Names that differ in every style of writing.
-#[derive(Default)]
-pub(super) struct Namespace(BTreeSet<String>);
 
 impl Name {
     /// Splits any text into words, also where its case changes.
@@ -67,6 +61,17 @@ impl Name {
         Self(self.0.iter().cloned().chain([word.to_owned()]).collect())
     }
 
+    /// Returns this name, followed by the words of another one.
+    pub(super) fn join(&self, other: &Self) -> Self {
+        Self(self.0.iter().chain(&other.0).cloned().collect())
+    }
+
+    /// Returns whether it is one of these words, however it is split.
+    pub(super) fn is_among(&self, words: &str) -> bool {
+        let joined = self.0.concat();
+        words.split(' ').any(|word| word == joined)
+    }
+
     pub(super) fn snake(&self) -> String {
         self.0.join("_")
     }
@@ -81,35 +86,19 @@ impl Name {
         self.snake().to_uppercase()
     }
 
+    /// Returns the constant for a place in Python. A class has no underscore at its end.
+    pub(super) fn constant(&self) -> String {
+        let name = self.upper();
+        let could_be_class = name.chars().filter(char::is_ascii_alphabetic).count() == 1;
+        if could_be_class { name + "_" } else { name }
+    }
+
     pub(super) fn camel(&self) -> String {
         let capitalized = |word: &String| {
             let (first, rest) = word.split_at(1);
             first.to_uppercase() + rest
         };
         self.0.iter().map(capitalized).collect()
-    }
-}
-
-impl Namespace {
-    /// Returns a namespace in which these words are taken.
-    pub(super) fn without(words: &str) -> Self {
-        Self(words.split(' ').map(str::to_owned).collect())
-    }
-
-    /// Takes the first of the names that is free, or else the last one with a number.
-    pub(super) fn take(&mut self, wanted: Name, otherwise: Option<Name>) -> Name {
-        if self.0.insert(wanted.0.concat()) {
-            return wanted;
-        }
-
-        let base = otherwise.unwrap_or(wanted);
-        let mut name = base.clone();
-        let mut number = 1_u32;
-        while !self.0.insert(name.0.concat()) {
-            number += 1;
-            name = base.and(&number.to_string());
-        }
-        name
     }
 }
 
@@ -123,15 +112,14 @@ pub(super) fn module_name(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Name, Namespace, module_name};
+    use super::{Name, module_name};
 
     #[test]
-    fn any_texts_become_distinct_identifiers() {
-        let texts = ["max-rpm", "maxRpm", "max_rpm-2", "2.5G", "25G", "-1", "<=", "é", "self"];
-        let mut names = Namespace::without("self");
-        let taken = texts.map(|text| names.take(Name::from_text(text), None).camel());
-        let expected = "MaxRpm MaxRpm2 MaxRpm22 Value2Dot5g Value25g Minus1 LessEqual Value Self2";
-        assert_eq!(taken.join(" "), expected);
+    fn any_texts_become_identifiers() {
+        let texts = ["max-rpm", "maxRpm", "max_rpm-2", "2.5G", "25G", "-1", "<=", "é"];
+        let names = texts.map(|text| Name::from_text(text).camel());
+        let expected = "MaxRpm MaxRpm MaxRpm2 Value2Dot5g Value25g Minus1 LessEqual Value";
+        assert_eq!(names.join(" "), expected);
     }
 
     #[test]

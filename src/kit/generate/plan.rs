@@ -4,7 +4,6 @@ use super::names::Name;
 use crate::app_protocol::generated_types::Shape;
 
 /// All that is generated.
-#[derive(Default)]
 pub(crate) struct Plan {
     /// The name of the module or file.
     pub(crate) name: String,
@@ -23,6 +22,8 @@ pub(super) struct Enumeration {
     pub(super) is_bits: bool,
     /// The names in the code and in JSON.
     pub(super) values: Vec<(Name, String)>,
+    /// The constant for *unlisted*, and then that of each value. Bits have none.
+    pub(super) constants_in_c: Vec<Name>,
 }
 
 /// A container or list entry, the parameters of an operation, or the keys around a place.
@@ -35,6 +36,10 @@ pub(super) struct Record {
 /// A member of a record.
 pub(super) struct Field {
     pub(super) name: Name,
+    /// It differs from `name` only if it collides with the length of an array.
+    pub(super) name_in_c: Name,
+    /// The member with the length, if the field is an array.
+    pub(super) count_in_c: Option<Name>,
     pub(super) json_name: String,
     pub(super) description: String,
     pub(super) content: Content,

@@ -4,7 +4,7 @@
 use super::c::tag;
 use super::c_functions::PlaceFunctions;
 use super::plan::{Place, Plan, Role};
-use super::{GeneratedFile, Language, python};
+use super::{GeneratedFile, Language};
 use quorate_model::base::advice::shell_word;
 
 macro_rules! library {
@@ -177,7 +177,7 @@ fn python_program(place: &Place) -> String {
     };
     format!(
         include_str!("templates/main.py.in"),
-        place = python::constant(place),
+        place = place.name.constant(),
         function = function
     )
 }

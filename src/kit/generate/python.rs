@@ -27,16 +27,9 @@ pub(super) fn module(plan: &Plan) -> String {
     code + &body
 }
 
-/// Returns the name of the constant for a place. That of a class has no underscore at its end.
-pub(super) fn constant(place: &Place) -> String {
-    let name = place.name.upper();
-    let could_be_class = name.chars().filter(char::is_ascii_alphabetic).count() == 1;
-    if could_be_class { name + "_" } else { name }
-}
-
 fn enumeration(
     code: &mut String,
-    Enumeration { name, description, is_bits, values }: &Enumeration,
+    Enumeration { name, description, is_bits, values, .. }: &Enumeration,
 ) {
     if !is_bits {
         emit!(code, "\n\nclass {}(typed.Names):", name.camel());
@@ -141,7 +134,7 @@ fn place(code: &mut String, place: &Place) {
     let nested =
         if place.keys.is_some() && place.role != Role::Configuration { "Nested" } else { "" };
 
-    emit!(code, "\n{} = typed.{nested}{}[{parameters}](", constant(place), place.class());
+    emit!(code, "\n{} = typed.{nested}{}[{parameters}](", place.name.constant(), place.class());
     emit!(code, "    \"{}\", {content}{further}\n)", place.path);
 }
 

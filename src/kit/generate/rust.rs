@@ -43,7 +43,7 @@ fn record(code: &mut String, Record { name, description, fields }: &Record) {
     comment(code, "    ", description);
     emit!(code, "    pub struct {} {{", name.camel());
 
-    for Field { name, json_name, description, content, occurrence, default } in fields {
+    for Field { name, json_name, description, content, occurrence, default, .. } in fields {
         let type_ = match occurrence {
             Occurrence::Always => type_of(content),
             Occurrence::Optional => format!("Option<{}>", type_of(content)),
@@ -59,7 +59,7 @@ fn record(code: &mut String, Record { name, description, fields }: &Record) {
 
 fn enumeration(
     code: &mut String,
-    Enumeration { name, description, is_bits, values }: &Enumeration,
+    Enumeration { name, description, is_bits, values, .. }: &Enumeration,
 ) {
     let (macro_name, keyword) = if *is_bits { ("bits", "struct") } else { ("names", "enum") };
     emit!(code, "\nquorate_client::{macro_name}! {{");

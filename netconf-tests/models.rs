@@ -11,6 +11,7 @@ mod previous;
 mod sets;
 mod statements;
 mod stored_values;
+mod unions;
 mod values;
 
 use crate::support::access;

@@ -90,8 +90,7 @@ impl ModelError {
         let parsed = errors
             .iter()
             .find_map(|it| Some(it.message.strip_prefix("Parsing module \"")?.split_once('"')?.0));
-        let module =
-            path.and_then(|it| Some(it.trim_start_matches('/').split_once(':')?.0)).or(parsed);
+        let module = path.and_then(module_at).or(parsed);
         let reason =
             path.map_or_else(|| message.to_owned(), |path| format!("{message} (at {path})"));
         let cause = path
@@ -116,6 +115,12 @@ impl ModelError {
             ..*unrepaired(CompileError { module: module.map(str::to_owned), ..error })
         })
     }
+}
+
+/// Returns the module of the last node in a schema path. Statements in braces have only prefixes.
+fn module_at(path: &str) -> Option<&str> {
+    let nodes = path.split('{').next()?;
+    nodes.rsplit('/').find_map(|step| Some(step.split_once(':')?.0))
 }
 
 /// Returns the statement with an error of syntax.

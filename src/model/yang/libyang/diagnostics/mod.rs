@@ -3,3 +3,5 @@
 pub(super) mod errors;
 pub mod examination;
 pub(super) mod statements;
+#[cfg(test)]
+mod tests;

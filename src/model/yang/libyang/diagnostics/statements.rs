@@ -6,7 +6,7 @@ use crate::yang::libyang::CompileError;
 use crate::yang::libyang::rewrite::outline::{OutlineStatement, defines_node, local_name};
 use crate::yang::libyang::sources::{ServedText, Sources};
 use smol_str::SmolStr;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// The statements of all texts that libyang has received, except those that were repaired.
@@ -140,6 +140,7 @@ impl<'s> StatementIndex<'s> {
             matches!(&*it.keyword, "refine" | "deviation")
                 && it.argument.rsplit(['/', ':']).next() == Some(name)
         });
+        let related = self.modules_behind(path);
         let causes = amends.chain(self.with(name).filter(is_named)).map(|node| {
             let best = self
                 .details(node)
@@ -148,9 +149,68 @@ impl<'s> StatementIndex<'s> {
                 .filter(|it| it.0 > 0)
                 .max_by_key(|it| it.0);
             let (score, cause) = best.unwrap_or((0, node));
-            ((score, self.agreement(node, path, &steps)), cause)
+            let is_possible = self.may_stand_at(node, path, &related);
+            ((is_possible, score, self.agreement(node, path, &steps)), cause)
         });
         causes.max_by_key(|it| it.0).map(|it| it.1)
+    }
+
+    /// Returns the modules that a schema path names, and all that they import at any depth.
+    fn modules_behind(&self, path: &str) -> BTreeSet<&str> {
+        let mut imports = BTreeMap::<_, Vec<_>>::new();
+        for import in self.all.iter().filter(|statement| statement.keyword == "import") {
+            imports.entry(self.module_of(import, "")).or_default().push(&*import.argument);
+        }
+
+        let roots = self.all.iter().filter(|statement| statement.parent.is_none());
+        let names = roots.map(|root| &*root.argument);
+        let mut open = Vec::from_iter(names.filter(|name| names_module(path, name)));
+        let mut found = BTreeSet::new();
+        while let Some(module) = open.pop() {
+            if found.insert(module) {
+                open.extend(imports.get(module).into_iter().flatten());
+            }
+        }
+        found
+    }
+
+    /// Returns whether the statements around a node allow it to be the one at a schema path.
+    /// Only the groupings of the `related` modules can be used there.
+    fn may_stand_at(
+        &self,
+        node: &LocatedStatement<'s>,
+        path: &str,
+        related: &BTreeSet<&str>,
+    ) -> bool {
+        let steps = steps(path);
+        let is_step = |name: &str| steps.iter().any(|(_, step)| *step == local_name(name.trim()));
+
+        for outer in self.outwards(node) {
+            match &*outer.keyword {
+                "grouping" => return related.contains(self.module_of(outer, "")),
+                "augment" | "deviation" => {
+                    let mut names = outer.argument.split('/').filter(|name| !name.is_empty());
+                    return path.contains(&*outer.argument) || names.all(is_step);
+                }
+                keyword if defines_node(keyword) && !is_step(&outer.argument) => return false,
+                _ => {}
+            }
+        }
+        names_module(path, self.module_of(node, ""))
+    }
+
+    /// Returns the module that defines a name in this statement. Without a prefix, it is its own.
+    fn module_of<'i>(&'i self, statement: &'i LocatedStatement<'s>, name: &str) -> &'i str {
+        let root = self.outwards(statement).last().unwrap_or(statement);
+        let import = name.split_once(':').and_then(|(prefix, _)| {
+            let declares = |inner: &LocatedStatement<'_>| {
+                inner.keyword == "prefix" && inner.argument == prefix
+            };
+            self.children(root)
+                .find(|top| top.keyword == "import" && self.children(top).any(declares))
+        });
+        let owner = || self.children(root).find(|top| top.keyword == "belongs-to");
+        &import.or_else(owner).unwrap_or(root).argument
     }
 
     /// Returns the cause of an error without a path, in a module or its submodules.
@@ -186,7 +246,7 @@ impl<'s> StatementIndex<'s> {
             steps.iter().any(|(_, name)| local_name(name) == local_name(&it.argument))
         };
         2 * self.outwards(statement).filter(is_on_path).count()
-            + usize::from(path.contains(&format!("/{}:", statement.source.name)))
+            + usize::from(names_module(path, &statement.source.name))
     }
 
     /// Returns the statements in a node except for other nodes, and those in the typedefs that it uses.
@@ -199,7 +259,8 @@ impl<'s> StatementIndex<'s> {
             .nth(1)
             .into_iter()
             .flat_map(|it| self.with(&it.argument))
-            .filter(|it| matches!(&*it.keyword, "uses" | "augment"));
+            .filter(|it| matches!(&*it.keyword, "uses" | "augment"))
+            .filter(|outer| self.module_of(outer, "") == self.module_of(node, ""));
         found.extend(bringing.flat_map(|it| self.children(it)).filter(|it| it.keyword == "when"));
         while let Some(statement) = open.pop().filter(|_| found.len() < DETAILS_MAX) {
             let inner = || {
@@ -210,11 +271,19 @@ impl<'s> StatementIndex<'s> {
             open.extend(inner());
             open.extend(
                 self.with(local_name(&statement.argument))
-                    .filter(|it| statement.keyword == "type" && it.keyword == "typedef"),
+                    .filter(|it| statement.keyword == "type" && it.keyword == "typedef")
+                    .filter(|typedef| {
+                        self.module_of(typedef, "")
+                            == self.module_of(statement, &statement.argument)
+                    }),
             );
         }
         found
     }
+}
+
+fn names_module(path: &str, module: &str) -> bool {
+    path.contains(&format!("/{module}:"))
 }
 
 /// Returns how clearly a message speaks of a statement.

@@ -412,6 +412,9 @@ pub(crate) const MOCK_FILES_MAX: usize = 20_000;
 /// Folders whose compiled models stay in the user's cache.
 #[cfg(feature = "kit")]
 pub(crate) const MOCK_CACHED_FOLDERS_MAX: usize = 16;
+/// How often `quorate models compare` halves a set of typedefs and groupings that it cannot compile.
+#[cfg(feature = "kit")]
+pub(crate) const DEFINITION_SPLITS_MAX: usize = 64;
 /// Bytes of a file with compiled models.
 pub(crate) const COMPILED_MODELS_BYTES_MAX: u64 = 512 << 20;
 /// The agent saves that file only if the disk has this many times the space that it and the log need.

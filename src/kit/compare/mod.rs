@@ -1,12 +1,15 @@
 //! `quorate models compare`: finds what a new revision breaks (RFC 7950, 11).
 //!
 //! It compares compiled models, so a change in a typedef or grouping shows at each node that uses it.
+//! Other modules may import these definitions, so they are also compared on their own.
 
+mod definitions;
 mod nodes;
 #[cfg(test)]
 mod tests;
 mod values;
 
+use self::definitions::DefinitionComparison;
 use self::nodes::NodeComparison;
 use crate::app_protocol::generated_types::identities;
 use anyhow::Context;
@@ -17,12 +20,12 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The definitions that other modules can import.
 const DEFINITIONS: [&str; 5] = ["extension", "feature", "grouping", "identity", "typedef"];
 
-/// The findings, by the path of their node or the name of their module.
+/// The findings, by the path of their node, or the name of their module or definition.
 #[derive(Default)]
 pub(crate) struct Findings(pub(crate) BTreeMap<String, BTreeSet<Finding>>);
 
 /// A change that the RFC does not allow.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Finding {
     Breaks(String),
     /// The change is allowed only if the new expression accepts all that the old one did.
@@ -52,6 +55,8 @@ impl Findings {
         if let (Ok(old), Ok(new)) = (without_features(old), without_features(new)) {
             NodeComparison { old: &old, new: &new, findings: &mut findings }.removals(None, None);
         }
+
+        DefinitionComparison::run(&before, &after).report(&mut findings);
         Ok(findings)
     }
 
@@ -127,16 +132,17 @@ fn with_known_features(
     old: &Schema,
     new: &Schema,
 ) -> Option<CompileOptions> {
-    let features = |schema: &Schema| {
-        let mut all = BTreeSet::new();
-        for module in &schema.modules {
-            all.extend(module.features.iter().map(|it| (module.name.to_string(), it.to_string())));
-        }
-        all
-    };
-    let (before, after) = (features(old), features(new));
+    let (before, after) = (enabled_features(old), enabled_features(new));
     let known = after.intersection(&before).cloned().collect();
     (!after.is_subset(&before)).then(|| with_features(options, known))
+}
+
+fn enabled_features(schema: &Schema) -> BTreeSet<(String, String)> {
+    let mut all = BTreeSet::new();
+    for module in &schema.modules {
+        all.extend(module.features.iter().map(|name| (module.name.to_string(), name.to_string())));
+    }
+    all
 }
 
 fn with_features(options: &CompileOptions, features: Vec<(String, String)>) -> CompileOptions {

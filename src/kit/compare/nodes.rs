@@ -60,7 +60,8 @@ impl NodeComparison<'_> {
         self.findings.add(&self.new.path_names(id), finding);
     }
 
-    fn node(&mut self, old: NodeId, new: NodeId) {
+    /// Compares two nodes, and all that is below them.
+    pub(super) fn node(&mut self, old: NodeId, new: NodeId) {
         let (before, after) = (self.old.node(old), self.new.node(new));
         let path = self.old.path_names(old);
         if keyword(before) != keyword(after) {
@@ -246,9 +247,12 @@ fn cases(schema: &Schema, id: NodeId) -> String {
     Vec::from_iter(schema.node(id).cases.iter().filter_map(name)).join("/")
 }
 
+/// Returns the leafs of each `unique`, by their paths from the list.
 fn uniques(schema: &Schema, id: NodeId) -> Vec<BTreeSet<String>> {
     let statements = schema.node(id).list().into_iter().flat_map(|list| &list.uniques);
-    statements.map(|leafs| leafs.iter().map(|leaf| schema.path_names(*leaf)).collect()).collect()
+    let list = schema.path_names(id) + "/";
+    let relative = |leaf: &NodeId| schema.path_names(*leaf).replacen(&list, "", 1);
+    statements.map(|leafs| leafs.iter().map(relative).collect()).collect()
 }
 
 fn musts(schema: &Schema, id: NodeId) -> Vec<String> {

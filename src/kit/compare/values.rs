@@ -1,8 +1,12 @@
 //! Compares the types and the expressions of two revisions.
 
 use super::{Finding, identity_name};
+use quorate_model::yang::libyang::definitions;
 use quorate_model::yang::schema::{Pattern, PrefixMap, Schema, Type, TypeId};
 use std::collections::BTreeSet;
+
+/// The built-in type of a leafref in a typedef or grouping, whose target is not known.
+const OPEN_LEAFREF: &str = "leafref";
 
 /// A type, with the models that have it.
 type TypeIn<'a> = (&'a Schema, TypeId);
@@ -58,6 +62,13 @@ impl Values {
                     Vec::from_iter(require_instance.then(|| "require-instance".to_owned()));
                 Self { references, ..plain("instance-identifier") }
             }
+            Type::Leafref { path, module, require_instance, .. }
+                if *schema.module(*module).name == *definitions::MODULE =>
+            {
+                let mut references = vec![normalized(schema, path, &PrefixMap::default())];
+                references.extend(require_instance.then(|| "require-instance".to_owned()));
+                Self { references, ..plain(OPEN_LEAFREF) }
+            }
             Type::Leafref { path, prefixes, require_instance, target_type, .. } => {
                 let references =
                     Vec::from_iter(require_instance.then(|| normalized(schema, path, prefixes)));
@@ -96,10 +107,10 @@ impl Values {
 pub(super) fn changed_type(old: TypeIn<'_>, new: TypeIn<'_>) -> Vec<Finding> {
     let (before, after) = (Values::from_type(old), Values::from_type(new));
     if before.built_in != after.built_in {
-        return vec![Finding::Breaks(format!(
-            "the type was {}, and is {}",
-            before.built_in, after.built_in
-        ))];
+        let what = format!("the type was {}, and is {}", before.built_in, after.built_in);
+        // The target of the leafref may have the other type.
+        let is_uncertain = before.built_in == OPEN_LEAFREF || after.built_in == OPEN_LEAFREF;
+        return vec![if is_uncertain { Finding::MayBreak(what) } else { Finding::Breaks(what) }];
     }
 
     let mut breaks = Vec::new();

@@ -10,6 +10,7 @@ pub mod cache;
 mod catalog;
 mod compile;
 mod confd;
+pub mod definitions;
 pub mod diagnostics;
 pub mod library;
 mod modules;
@@ -207,7 +208,7 @@ pub fn try_compile(options: &CompileOptions) -> Result<(), CompileError> {
 pub fn features_off(options: &CompileOptions) -> Vec<(String, String)> {
     let mut sources = sources::Sources::new(options);
     // An error is ignored, because this function is used for modules that cannot be compiled.
-    drop(modules::load(options, &mut sources));
+    drop(modules::parse(options, &mut sources));
     let is_on = |(module, feature): &(String, String)| {
         let mut on = options.features.iter().filter(|(of, _)| of == module);
         on.any(|(_, name)| name == feature || name == "*")

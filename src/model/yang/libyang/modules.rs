@@ -53,7 +53,10 @@ pub(super) fn attempt(
 }
 
 /// Returns a context with the modules and their features, before the compilation.
-fn parse(options: &CompileOptions, sources: &mut Sources) -> Result<Context, Box<ModelError>> {
+pub(super) fn parse(
+    options: &CompileOptions,
+    sources: &mut Sources,
+) -> Result<Context, Box<ModelError>> {
     let mut context = Context::new()
         .ok_or_else(|| CompileError::without_location("libyang could not create a context"))?;
     for (name, revision) in modules_to_implement(options) {

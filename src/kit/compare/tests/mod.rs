@@ -1,5 +1,7 @@
 //! The rules of RFC 7950, 11, each as one change of a model.
 
+mod definitions;
+
 use super::Findings;
 use quorate_model::yang::libyang::CompileOptions;
 
@@ -91,7 +93,7 @@ fn each_other_change_is_named() {
         ("max-elements 8", "max-elements 7", "lowered to 7"),
         ("max-elements 8", "min-elements 1", "raised to 1"),
         ("max-elements 8", "ordered-by user", "ordered-by"),
-        ("max-elements 8", "unique rpm", "/m:fan/rpm must now be unique"),
+        ("max-elements 8", "unique rpm", "\"rpm must now be unique"),
         ("key name", "key 'name mode'", "the key was \"name\""),
         ("default a;", "default b;", "the default case was \"a\""),
         ("default a;", "mandatory true;", "the choice has become mandatory"),

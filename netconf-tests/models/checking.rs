@@ -2,17 +2,21 @@
 
 use super::sets::with_files;
 use super::{edit, module, with_content};
-use crate::support::agent::program;
+use crate::support::agent::{program, root};
 use std::path::Path;
 use std::process::Command;
 
 /// Returns the exit status and the output, without the directory of the files.
 fn check(files: &[(&str, &str)], data: Option<&Path>) -> (i32, String) {
+    check_with(files, data.and_then(Path::to_str).as_slice())
+}
+
+fn check_with(files: &[(&str, &str)], arguments: &[&str]) -> (i32, String) {
     let place = with_files(files, "");
     let output = Command::new(program())
         .current_dir(place.path("yang"))
         .args(["models", "check", "--yang-dir", "."])
-        .args(data)
+        .args(arguments)
         .output()
         .unwrap();
     (
@@ -142,4 +146,57 @@ fn unknown_names_in_constraints_are_listed() {
                 .all(|it| output.contains(it)),
         "{output}"
     );
+}
+
+const NEEDS_FEATURE: &str = "leaf x { type enumeration { enum y { if-feature f; } } }";
+
+#[test]
+#[ignore = "slow"]
+fn a_missing_feature_is_an_error_only_in_a_selected_module() {
+    let text = module("m", &format!("feature f; feature other; {NEEDS_FEATURE}"));
+    for (arguments, expected, kind) in [
+        (&[][..], 0, "warning"),
+        (&["--module", "!n"], 0, "warning"),
+        (&["--module", "m"], 1, "error"),
+        (&["--module", "*"], 1, "error"),
+        (&["--feature", "m:other"], 1, "error"),
+    ] {
+        let (status, output) = check_with(&[("m.yang", &text)], arguments);
+        assert_eq!(status, expected, "{arguments:?}: {output}");
+        assert!(output.starts_with(&format!("{kind}: m.yang:1: ")), "{arguments:?}: {output}");
+        assert!(output.contains("add \"m:f\" to the setting features"), "{arguments:?}: {output}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_missing_feature_hides_no_other_fault() {
+    let augment = format!("import c {{ prefix c; }} feature f; augment /c:c {{ {NEEDS_FEATURE} }}");
+    let files = [
+        ("a.yang", &*module("a", "leaf a { type strin; }")),
+        ("b.yang", &module("b", &format!("feature f; {NEEDS_FEATURE}"))),
+        ("c.yang", &module("c", "container c;")),
+        ("d.yang", &module("d", &augment)),
+        ("e.yang", &module("e", &format!("feature f; {NEEDS_FEATURE} uses nothing;"))),
+    ];
+    let (status, output) = check(&files, None);
+    let places =
+        Vec::from_iter(output.lines().filter_map(|line| Some(line.split_once(".yang")?.0)));
+    assert_eq!(status, 1, "{output}");
+    assert_eq!(
+        places,
+        ["error: a", "error: e", "error: e", "warning: b", "warning: d"],
+        "{output}"
+    );
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_standard_modules_have_no_error() {
+    let folder = root().join("yang/standard");
+    let empty = [("m.yang", &*module("m", ""))];
+    let (status, output) = check_with(&empty, &["--yang-dir", folder.to_str().unwrap()]);
+    let warning = output.lines().find(|line| line.contains("needs features")).unwrap_or_default();
+    assert_eq!(status, 0, "{output}");
+    assert!(warning.starts_with("warning: ") && warning.contains("/ietf-nat.yang:"), "{output}");
 }

@@ -13,7 +13,7 @@ use std::process::ExitCode;
 const AFTER_HELP: &str = "\
 Each finding is one line:
   breaks     RFC 7950, section 11, does not allow this change
-  may break  an expression or pattern has changed, and may allow less than before
+  may break  an expression, pattern or leafref has changed, and may allow less than before
 
 The exit status is 0 without findings, 1 with findings, and 2 if a module cannot be compiled.
 The other modules are still compared then.

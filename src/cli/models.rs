@@ -17,7 +17,8 @@ use std::process::ExitCode;
 const AFTER_HELP: &str = "\
 If no modules are named, it checks all that are in the directories. Each finding is one line:
   error    the agent would not start
-  warning  a fault that is tolerated, or something that the agent lacks
+  warning  a fault that is tolerated, something that the agent lacks, or a module that
+           is not selected and needs a feature
   cost     a constraint whose cost grows with the configuration
   ignored  an extension that has no effect
   secret   a leaf whose name suggests a secret, and that every user may read

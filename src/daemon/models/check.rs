@@ -1,5 +1,6 @@
 //! `quorate models check`: examines YANG modules, and whether data fit them. It writes nothing.
 
+use super::missing_features::MissingFeatures;
 use super::previous::PreviousModels;
 use super::selection::ModelOptions;
 use super::{child_compiler, loading};
@@ -11,10 +12,10 @@ use anyhow::{Context, ensure};
 use quorate_cluster::schema_mismatch::find_mismatches_in_text;
 use quorate_model::base::text::decode_lossy;
 use quorate_model::base::text::encoding::decode_file;
-use quorate_model::yang::libyang::CompileError;
 use quorate_model::yang::libyang::diagnostics::examination::{Examination, examine};
+use quorate_model::yang::libyang::{CompileError, CompileOptions};
 use quorate_model::yang::schema::Schema;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -38,10 +39,11 @@ pub(crate) fn review(
     mut settings: Settings,
     data: Option<&Path>,
 ) -> anyhow::Result<BTreeMap<FindingKind, Vec<String>>> {
-    if settings.modules.iter().all(|it| it.name.starts_with('!'))
+    let given = settings.clone();
+    let selects_none = settings.modules.iter().all(|module| module.name.starts_with('!'))
         && settings.yang_library.is_none()
-        && settings.mounts.is_empty()
-    {
+        && settings.mounts.is_empty();
+    if selects_none {
         ensure!(
             !settings.yang_dirs.is_empty(),
             "there are no modules to check: add --yang-dir or --config"
@@ -49,33 +51,34 @@ pub(crate) fn review(
         settings.modules.push(ModuleChoice { name: "*".to_owned(), revision: None });
     }
     progress_line::step("Looking for the modules");
-    let options = ModelOptions::from_settings(&settings)?.options(None)?;
+    let mut options = ModelOptions::from_settings(&settings)?.options(None)?;
 
     progress_line::step(&format!("Compiling {} modules and their imports", options.modules.len()));
-    // This error also names the features that would resolve it.
-    let first = child_compiler::try_models(&options)
-        .err()
-        .map(anyhow::Error::downcast::<CompileError>)
-        .transpose()?;
-    if first.is_some() {
-        child_compiler::try_search(child_compiler::ErrorSearch::Examine, &options)?;
+    let mut examined = examine_safely(&options)?;
+    let mut warnings = Vec::new();
+    if selects_none && examined.is_err() && starts(&given) {
+        // Each round enables further features, so their number limits the rounds.
+        while let Err(errors) = &examined
+            && enable_missing_features(&mut options, errors, &mut warnings)
+        {
+            examined = examine_safely(&options)?;
+        }
     }
 
-    let Examination { schema, growing, ignored } = match examine(options) {
+    let Examination { schema, growing, ignored } = match examined {
         Ok(examination) => examination,
         Err(mut errors) => {
-            errors.splice(..usize::from(first.is_some()), first);
             errors.sort();
-            return Ok(BTreeMap::from([(FindingKind::Error, lines(errors))]));
+            let mut findings = BTreeMap::from([(FindingKind::Error, lines(errors))]);
+            findings.extend((!warnings.is_empty()).then_some((FindingKind::Warning, warnings)));
+            return Ok(findings);
         }
     };
+    warnings.extend(lines(&schema.warnings));
+    warnings.extend(loading::unsupported_warning(&settings, &schema));
     let mut findings = BTreeMap::from([
         (FindingKind::Error, lines(loading::check_layout(&schema).err())),
-        (
-            FindingKind::Warning,
-            [lines(&schema.warnings), lines(loading::unsupported_warning(&settings, &schema))]
-                .concat(),
-        ),
+        (FindingKind::Warning, warnings),
         (FindingKind::Cost, lines(growing)),
         (FindingKind::Ignored, lines(ignored)),
     ]);
@@ -100,6 +103,51 @@ pub(crate) fn review(
         );
     }
     Ok(findings)
+}
+
+/// Examines the modules, after a child process has shown that libyang does not crash on them.
+fn examine_safely(
+    options: &CompileOptions,
+) -> anyhow::Result<Result<Examination, Vec<CompileError>>> {
+    // This error also names the features that would resolve it.
+    let first = child_compiler::try_models(options)
+        .err()
+        .map(anyhow::Error::downcast::<CompileError>)
+        .transpose()?;
+    if first.is_some() {
+        child_compiler::try_search(child_compiler::ErrorSearch::Examine, options)?;
+    }
+
+    Ok(examine(options.clone()).map_err(|mut errors| {
+        errors.splice(..usize::from(first.is_some()), first);
+        errors
+    }))
+}
+
+/// Returns whether an agent could compile its models with settings that name no module. A feature
+/// in them selects its module, too.
+fn starts(settings: &Settings) -> bool {
+    let options = || ModelOptions::from_settings(settings)?.options(None);
+    settings.features.is_empty()
+        || options().is_ok_and(|options| child_compiler::try_models(&options).is_ok())
+}
+
+/// Enables features for each module that lacks nothing else, with a warning. Returns whether it has.
+fn enable_missing_features(
+    options: &mut CompileOptions,
+    errors: &[CompileError],
+    warnings: &mut Vec<String>,
+) -> bool {
+    let count = options.features.len();
+    let mut modules = BTreeSet::new();
+    for error in errors.iter().filter(|error| modules.insert(error.module.clone())) {
+        if let Some(missing) = MissingFeatures::find(options, error) {
+            options.features.extend(missing.features);
+            warnings.push(missing.error.to_string());
+        }
+    }
+    warnings.sort();
+    options.features.len() > count
 }
 
 fn lines(findings: impl IntoIterator<Item = impl ToString>) -> Vec<String> {

@@ -7,6 +7,7 @@ pub(crate) mod firmware_image;
 #[cfg(feature = "kit")]
 pub(crate) mod folder;
 pub(super) mod loading;
+mod missing_features;
 pub(crate) mod mock_options;
 pub(super) mod previous;
 pub(super) mod push_models;

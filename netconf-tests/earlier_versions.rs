@@ -5,6 +5,7 @@
 
 mod fallback;
 mod format2;
+mod newer_data;
 mod releases;
 mod unfinished;
 

@@ -227,9 +227,13 @@ fn says_mandatory(node: &SchemaNode) -> bool {
     }
 }
 
-/// Returns whether this is a mandatory node (RFC 7950, 3).
+/// Returns whether this is a mandatory node (RFC 7950, 3). Nobody must set an obsolete one.
 fn is_mandatory(schema: &Schema, id: NodeId) -> bool {
     let node = schema.node(id);
+    if node.is_obsolete {
+        return false;
+    }
+
     let is_demanded = |child: &NodeId| match schema.node(*child).cases.first() {
         Some(case) => schema.choice(case.choice).mandatory,
         None => is_mandatory(schema, *child),

@@ -48,6 +48,10 @@ fn the_changes_that_the_rfc_allows_break_nothing() {
             "container more;",
             "container more; container new { presence p; leaf l { type int8; mandatory true; } }",
         ),
+        (
+            "container more;",
+            "container more; leaf-list l { type int8; min-elements 1; status obsolete; }",
+        ),
         ("default a;", "default a; leaf c { type int8; mandatory true; }"),
         (
             "feature old;",

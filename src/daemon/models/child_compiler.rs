@@ -271,7 +271,7 @@ fn explain(child: &dyn Fn() -> Command, options: &CompileOptions) -> anyhow::Res
         error.reason,
         names.join(" and ")
     );
-    Err(CompileError { reason, ..error }.into())
+    Err(CompileError { reason, needed_features: needed, ..error }.into())
 }
 
 /// The names of a module and of one of its features.

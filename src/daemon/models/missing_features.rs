@@ -15,20 +15,16 @@ impl MissingFeatures {
     /// Returns what the module of an error lacks, or `None` if it has another fault.
     pub(super) fn find(options: &CompileOptions, error: &CompileError) -> Option<Self> {
         let mut alone = only_module(options, error.module.as_deref()?);
-        let mut features = features_off(&alone);
-        if features.is_empty() {
+        if features_off(&alone).is_empty() {
             return None;
         }
 
-        // An error of `try_models` names the features that resolve it.
-        let is_named = |error: &CompileError, (module, feature): &(String, String)| {
-            error.reason.contains(&format!("\"{module}:{feature}\""))
+        // Only an error of `try_models` has the features that resolve it.
+        let error: CompileError = match error.needed_features.is_empty() {
+            true => try_models(&alone).err()?.downcast().ok()?,
+            false => error.clone(),
         };
-        let error = match features.iter().any(|feature| is_named(error, feature)) {
-            true => error.clone(),
-            false => try_models(&alone).err()?.downcast().ok()?,
-        };
-        features.retain(|feature| is_named(&error, feature));
+        let features = error.needed_features.clone();
 
         alone.features.extend_from_slice(&features);
         (!features.is_empty() && try_models(&alone).is_ok()).then_some(Self { features, error })

@@ -110,6 +110,8 @@ pub struct CompileError {
     pub reason: String,
     /// The module that cannot be used, if its text is well-formed.
     pub module: Option<String>,
+    /// The module and the name of each feature that would resolve it, if that is known.
+    pub needed_features: Vec<(String, String)>,
 }
 
 impl CompileError {
@@ -120,6 +122,7 @@ impl CompileError {
             line: None,
             reason: reason.split_whitespace().collect::<Vec<_>>().join(" "),
             module: None,
+            needed_features: Vec::new(),
         }
     }
 

@@ -107,7 +107,7 @@ fn a_card_that_has_started_alone_with_older_data_names_the_cause_and_gives_them_
         let text = format!(
             "critical cluster: The pair is split, because {reason}, and lacks some of its changes. *\n\
              *\n\
-             On the card whose data you give up, call the operation rejoin, or run: *"
+             On the card whose data you give up, call the operation rejoin with test-only false, or run: *"
         );
         await_alarm(&chassis.card(card).agent, "second-cluster", &text);
 
@@ -117,7 +117,7 @@ fn a_card_that_has_started_alone_with_older_data_names_the_cause_and_gives_them_
     }
 
     await_choice(&chassis);
-    check_refused(&send(&chassis, 0, "boss", &rejoin(1, false)), "only node-1 can give up");
+    check_refused(&send(&chassis, 0, "boss", &rejoin(1, false)), "the request names node-1");
     let reply = send(&chassis, 1, "boss", &rejoin(1, false));
     let file = reply.element.value("file").expect(&reply.raw);
     assert!(fs::read_to_string(&file).unwrap().contains("0000001"));

@@ -39,8 +39,8 @@ impl Rejoin<'_> {
         let name = service.cluster().node_name.clone();
         if let Some(member) = self.member.filter(|member| *member != name) {
             let message = format!(
-                "this node is {name}, and only {member} can give up its data: send the request to \
-                 its own address"
+                "this node is {name}, but the request names {member}: send it to the own address \
+                 of the node whose data you give up"
             );
             return Err(invalid_value(message).into());
         }

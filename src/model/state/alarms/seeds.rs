@@ -23,7 +23,11 @@ fn second_cluster(state: &ClusterState) -> Option<NodeAlarm> {
         }
     };
     let takes_remote_request = state.seed_count > 0 && state.phase != NodePhase::Quarantined;
-    let remotely = if takes_remote_request { ", call the operation rejoin, or run" } else { "" };
+    let remotely = if takes_remote_request {
+        ", call the operation rejoin with test-only false, or run"
+    } else {
+        ""
+    };
 
     let cause = format!("{split} Each of the two keeps its own data.");
     let remedy = format!(

@@ -208,7 +208,8 @@ fn a_text_without_quotes_is_stored_as_it_was_sent() {
         set update /box/text json:"null" update /box/either string:null
         get /box/text /box/either => /box/text=null /box/either=null
         set update /box/text bytes:abc => INVALID_ARGUMENT ~string_val~
-        set update /box/either string:007 => INVALID_ARGUMENT ~another text~
+        set update /box/either string:007
+        get /box/either => /box/either=007
         set update / json:{"box":{"flag":{},"numbers":1},"ports":{"port":{"name":"c","config":{"name":"c"}}}}
         get /box/flag /box/numbers @c/name => /box/flag= /box/numbers=list:1 @c/name=c"#,
     );

@@ -150,7 +150,8 @@ impl<'s> Definitions<'s> {
         let options = self.options(names, features, &mut paths);
 
         let mut sources = Sources::new(&options);
-        let (context, _) = modules::load(&options, &mut sources).map_err(|failed| failed.error)?;
+        let (context, _) = modules::load(&options, &mut sources)
+            .map_err(|failed| without_own_path(failed.error))?;
         let mut schema = compile::schema(context, &sources, &options)?;
 
         for type_ in &mut schema.types {
@@ -190,6 +191,14 @@ impl<'s> Definitions<'s> {
         options.sources.push((MODULE.to_owned(), text.into()));
         options
     }
+}
+
+/// Removes the path of a node that only stands in for a definition.
+fn without_own_path(mut error: CompileError) -> CompileError {
+    if let Some(start) = error.reason.find(&format!(" (at /{MODULE}:")) {
+        error.reason.truncate(start);
+    }
+    error
 }
 
 impl DefinitionName {

@@ -46,7 +46,10 @@ fn a_linked_application_does_what_another_one_does() {
     session.holds("running", &xml("ports{port{name=a}}"));
     session.request(&xml("reboot")).fails_with("in-use");
     check_failed(&get(&mut session, "health{sample}"), "panicked");
-    assert_eq!(client.push(LOAD, &json!(300)).unwrap_err().tag.unwrap(), "invalid-value");
+    assert_eq!(
+        client.push("/box:health/event", &json!(300)).unwrap_err().tag.unwrap(),
+        "invalid-value"
+    );
     client.push(LOAD, &json!(3)).unwrap();
     client.push("/box:health/event", &json!([{ "text": "on" }])).unwrap();
     has(&get(&mut session, "health{event}"), "health{event{text=on}}", None);

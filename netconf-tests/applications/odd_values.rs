@@ -132,6 +132,11 @@ fn an_invalid_key_costs_its_entry_and_is_not_repaired() {
             (json!({ "peer": [{ "name": "\0", "greeting": "x" }] }), Value::Null, false),
             (json!(xml), json!({ "peer": [{ "name": "b" }] }), false),
             (
+                json!({ "peer": [{ "name": "b", "greeting": "x" }, { "name": "a" }, { "name": "b" }] }),
+                json!({ "peer": [{ "name": "b", "greeting": "x" }, { "name": "a" }] }),
+                false,
+            ),
+            (
                 json!({ "reading": readings }),
                 json!({ "reading": [{ "number": 1, "celsius": 25 }, { "number": 2 }, { "number": 3, "celsius": 25 }] }),
                 false,
@@ -181,14 +186,17 @@ fn an_invalid_key_in_a_path_costs_only_its_edit() {
     let edits = json!([
         { "path": peers, "keys": { "name": "\u{7}" }, "value": { "greeting": "x" } },
         { "path": "/sfp:spectrum/channel[ghz='1.234']/celsius", "value": 1 },
-        { "path": "/sfp:spectrum/channel[ghz='1.234']", "op": "delete" },
         { "path": peers, "keys": { "name": "b" } },
     ]);
     push(&mut socket, edits).unwrap();
     assert_eq!(read(&mut socket, SPECTRUM), (json!({ "peer": [{ "name": "b" }] }), false));
 
-    push(&mut socket, json!([{ "path": SPECTRUM, "op": "remove" }])).unwrap();
-    assert_eq!(read(&mut socket, SPECTRUM), (Value::Null, true));
+    let removals = json!([
+        { "path": "/sfp:spectrum/channel[ghz='1.234']", "op": "delete" },
+        { "path": peers, "keys": { "name": "\u{7}" }, "op": "remove" },
+    ]);
+    push(&mut socket, removals).unwrap();
+    assert_eq!(read(&mut socket, SPECTRUM), (json!({ "peer": [{ "name": "b" }] }), true));
 }
 
 #[test]
@@ -302,9 +310,53 @@ fn a_subscriber_sees_an_invalid_leaf_go_and_come_back() {
     let mut samples = Subscriber::at(&agent);
     samples.establish(&terms("operational", SPECTRUM, "periodic{period=10}"));
     samples.gets("push-update{spectrum{channel{ghz=1.0}} incomplete-update}");
+    let mut late = Subscriber::at(&agent);
+    late.establish(&terms("operational", SPECTRUM, "on-change"));
+    late.gets("push-update{spectrum{channel{ghz=1.0}} incomplete-update}");
     set(json!({ "ghz": 1, "celsius": 31 }));
     changes.gets("#2 [create /sfp:spectrum/channel=1.0/celsius celsius=31]");
     samples.awaits("push-update{spectrum{channel{ghz=1.0 celsius=31}}}");
+}
+
+#[test]
+fn a_dark_port_affects_no_other_one_and_each_fault_is_named() {
+    let agent = Agent::start_with(with_sfp());
+    let mut device = provider(&agent, "device", json!({ "path": "/sfp:cages/cage" }));
+    let client = Client::at(&agent);
+    let cages = json!([
+        { "name": "dark", "module": { "power": "-INF", "celsius": 300, "vendor": "v" } },
+        { "name": "b", "module": { "vendor": { "@bytes": "QUNNRQ==" } } },
+    ]);
+
+    let mut hints = Vec::new();
+    for (path, status, is_complete) in [
+        ("b/module/vendor", 200, true),
+        ("b/module/power", 404, true),
+        ("zz", 404, true),
+        ("dark", 200, false),
+        ("dark/module/power", 404, true),
+    ] {
+        let response = std::thread::scope(|scope| {
+            scope.spawn(|| provide(&mut device, cages.clone()));
+            client.get(&format!("/restconf/data/sfp:cages/cage={path}"))
+        });
+        let found = (response.status, response.header("quorate-incomplete").is_none());
+        assert_eq!(found, (status, is_complete), "{path}: {response:?}");
+        assert!(!path.ends_with("vendor") || response.body.contains("ACME"), "{response:?}");
+        hints.extend(device.catch_up());
+    }
+
+    let module = "/sfp:cages/cage[name='dark']/module";
+    let faults = [
+        format!("{module}/celsius: 300 is out of range"),
+        format!("{module}/power: -INF is not a finite number"),
+    ];
+    assert_eq!(
+        Vec::from_iter(hints.iter().map(|hint| hint["params"]["message"].as_str().unwrap())),
+        faults
+    );
+    let reason = format!("it sent invalid data, with 2 faults: {}", faults.join("; "));
+    await_listed(&agent, "device", "last-error", json!(reason));
 }
 
 #[test]

@@ -196,7 +196,7 @@ fn an_invalid_value_costs_only_itself_and_the_provider_is_told() {
             "health",
             json!({ "sensor": [{ "id": 1, "value": "hot" }, { "id": 2 }], "load": 300 }),
             "health{sensor{id=1} sensor{id=2}}",
-            "2 faults",
+            "/box:health/load",
         ),
         (
             COUNTERS,

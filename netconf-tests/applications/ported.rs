@@ -54,7 +54,7 @@ fn state_can_be_xml() {
     push("/box:health", "<?xml version='1.0'?><health><load>3</load></health>").unwrap();
     push("/box:health/sensor[id='1']", "<sensor><id>1</id><value>-4</value></sensor>").unwrap();
     for wrong in [
-        "<health><load>x</load></health>",
+        "<health><colour>x</colour></health>",
         "<health>",
         "<ports><port><name>a</name></port></ports>",
         "3",

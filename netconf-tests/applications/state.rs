@@ -92,7 +92,6 @@ fn missing_state_is_always_reported() {
     for (data, reason) in [
         (json!([7]), "expected an object"),
         (json!([{ "id": 1, "@": {} }]), "state and keys have none"),
-        (json!([{ "id": 1 }, { "id": "01" }]), "more than once"),
         (json!({ "id": 1 }), "expected an array"),
     ] {
         send_get(&mut session, "health{sensor}");

@@ -29,6 +29,8 @@ EXACT = [
     ("raw", memoryview(b"\0\xff"), "AP8="),
     ("raw", b"<a/>", "PGEvPg=="),
     ("raw", b"", ""),
+    ("text", "FINISAR ä".encode(), "FINISAR ä"),
+    ("count", b"42", "42"),
     ("power", Decimal("12.500"), "12.5"),
     ("count", Decimal("1E+3"), "1000"),
     ("time", datetime(2026, 5, 4, 3, 2, 1, tzinfo=UTC), "2026-05-04T03:02:01+00:00"),
@@ -46,6 +48,7 @@ ODD = [
     ("count", math.inf, None),
     ("text", "a\0\x1b", "a\ufffd\ufffd"),
     ("text", b"\\\xff".decode(errors="surrogateescape"), "\\\ufffd"),
+    ("text", b"a\xff\0", "a\ufffd\ufffd"),
     ("text", "\ud83d😀", "\ufffd😀"),
 ]
 

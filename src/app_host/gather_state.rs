@@ -17,8 +17,10 @@ use std::task::Poll;
 pub(crate) struct GatheredState {
     /// One for each source.
     pub(crate) reports: Vec<DeviceReport>,
-    /// The sources of whose state a part is left out.
+    /// The sources of whose state an unknown part is left out.
     pub(crate) partial: Vec<KeyedPath>,
+    /// The nodes of the sources that have given invalid values for what the request needs.
+    pub(crate) with_invalid: Vec<NodeId>,
     /// The nodes of the providers that have answered.
     pub(crate) answered: Vec<NodeId>,
     pub(crate) failed: Vec<FailedProvider>,
@@ -102,11 +104,7 @@ impl Device {
         // A source may have more entries than the request asks for.
         for report in &mut state.reports {
             *report = report.narrowed(schema, *seed, demand);
-            for node in report.incomplete_nodes(schema, demand).into_iter().filter(needs) {
-                if state.partial.iter().all(|path| path.node != node) {
-                    state.partial.push(KeyedPath::for_node(schema, node));
-                }
-            }
+            state.with_invalid.extend(report.incomplete_nodes(schema, demand, is_wanted));
         }
         state
     }
@@ -143,7 +141,7 @@ impl GatheredState {
         match answer {
             Ok(provided) => {
                 self.answered.push(path.node);
-                if provided.loss.is_some() {
+                if provided.loss.is_some_and(|loss| loss.has_unmarked) {
                     self.partial.push(path);
                 }
                 self.reports.push(provided.report);

@@ -10,9 +10,9 @@ use crate::runtime::computations::fair_queue::QueuePermit;
 use crate::runtime::lock;
 use quorate_model::api::hook::CallId;
 use quorate_model::request::error::RequestError;
-use quorate_model::yang::schema::NodeId;
+use quorate_model::yang::schema::{NodeId, Schema};
 use quorate_model::yang::tree::Tree;
-use serde_json::Value;
+use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -168,19 +168,29 @@ impl ApplicationLink {
         self.0.record.set_last_error(text);
     }
 
-    /// Records that a part of the state was left out. Hardware repeats its faults, so the log and
-    /// the application get only the first one of each node. `params` are those of `invalid`.
-    pub(super) fn report_loss(&self, StateLoss { node, reason }: &StateLoss, mut params: Value) {
-        self.set_last_error(reason);
-        if !lock(&self.0.logged_losses).insert(*node) {
-            return;
-        }
+    /// Records that a part of a push, or of the answer to the read `question`, was left out.
+    /// Hardware repeats its faults, so the log and the application get only the first one of each node.
+    pub(super) fn report_loss(
+        &self,
+        schema: &Schema,
+        loss: &StateLoss,
+        question: Option<(u64, &str)>,
+    ) {
+        self.set_last_error(&loss.reason());
 
-        tracing::warn!(application = self.name(), reason, "left out invalid state");
-        if let Some(members) = params.as_object_mut() {
-            members.insert("message".to_owned(), reason.as_str().into());
+        for (node, reason) in &loss.faults {
+            if !lock(&self.0.logged_losses).insert(*node) {
+                continue;
+            }
+
+            tracing::warn!(application = self.name(), reason, "left out invalid state");
+            let own_path = node.map(|node| schema.path_names(node)).unwrap_or_default();
+            let params = match question {
+                Some((id, path)) => json!({ "question": id, "path": path, "message": reason }),
+                None => json!({ "path": own_path, "message": reason }),
+            };
+            self.hint("invalid", &params.to_string());
         }
-        self.hint("invalid", &params.to_string());
     }
 
     /// Returns the id and the response of a request that the caller sends itself.

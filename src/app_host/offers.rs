@@ -11,7 +11,6 @@ use quorate_model::base::limits::SHORT_MESSAGE_BYTES;
 use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
-use serde_json::json;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -86,8 +85,7 @@ impl Offered {
         drop(table);
 
         if let Some(loss) = &new.loss {
-            let path = loss.node.map(|node| worker.schema.path_names(node));
-            self.link.report_loss(loss, json!({ "path": path.unwrap_or_default() }));
+            self.link.report_loss(&worker.schema, loss, None);
         }
 
         // `bytes` does not include the state of an earlier connection.

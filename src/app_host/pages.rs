@@ -117,6 +117,9 @@ impl Device {
             {
                 state.page_end.clone_from(end);
             }
+            if answer.as_ref().is_ok_and(|(page, _)| page.loss.is_some()) {
+                state.with_invalid.push(list.node());
+            }
             state.add_answer(list.provider.offer.path.clone(), answer.map(|(page, _)| page));
         }
         state

@@ -373,7 +373,7 @@ impl Provider {
         let finished = worker.run(name, bytes, |schema| answer.finish(schema)).await;
         let state = finished.map_err(|reason| self.reject(pending.id(), reason))?;
         if let Some(loss) = &state.loss {
-            self.link.report_loss(loss, json!({ "question": pending.id(), "path": path.text }));
+            self.link.report_loss(&worker.schema, loss, Some((pending.id(), &path.text)));
         }
         Ok(state)
     }

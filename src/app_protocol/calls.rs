@@ -63,7 +63,8 @@ pub(crate) fn call_of(
         let path = printable(path);
         RequestError::not_supported(format!("{path} is not an rpc, or an action with all its keys"))
     })?;
-    let input = JsonParser::new(schema, seed, ParsedContent::Input).object(Some(operation), input);
+    let input =
+        JsonParser::for_device(schema, seed, ParsedContent::Input).object(Some(operation), input);
     let input = input.map_err(|error| Box::new(error.below(&instance).into()));
     Ok(Call { instance, operation, input })
 }

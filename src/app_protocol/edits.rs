@@ -51,7 +51,7 @@ impl Written<'_> {
             schema_path(schema, path_text::parse_schema_path(schema, &self.path)?.pop()?)
         };
         let target = path.0.last()?.node;
-        let parser = JsonParser::new(schema, Seed::default(), ParsedContent::State);
+        let parser = JsonParser::for_device(schema, Seed::default(), ParsedContent::State);
 
         let mut valid = InstancePath::default();
         for InstanceStep { node, selector } in path.0 {
@@ -80,10 +80,11 @@ impl Written<'_> {
         let mut parent = list.clone();
         let target = parent.0.pop()?;
 
-        let mut extras = StateExtras::default();
-        if !matches!(self.op.as_deref(), Some("delete" | "remove")) {
+        let removes_lost_entry = removes(self.operation().ok()?);
+        let mut extras = StateExtras { removes_lost_entry, ..StateExtras::default() };
+        if !removes_lost_entry {
             extras.marks.push((list, DeviceMark::Invalid));
-            extras.count_dropped(1, error);
+            extras.count_marked(error);
         }
         let operation = EditOperation::Merge;
         Some((PathEdit { parent, target, operation, value: None, insert: None }, extras))

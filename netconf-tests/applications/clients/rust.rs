@@ -309,7 +309,7 @@ fn a_connection_keeps_the_messages_that_come_during_a_request() {
     };
 
     push_until_input(&mut connection);
-    let refusal = connection.push(&[Edit::replace(LOAD, 300)]).unwrap_err();
+    let refusal = connection.push(&[Edit::replace("/box:health/sample", 300)]).unwrap_err();
     assert_eq!(refusal.tag(), Some("invalid-value"));
     has(&get(&mut agent.session(), "health"), "health{load=3}", None);
 

@@ -10,22 +10,32 @@ use quorate_model::yang::schema::{NodeId, Schema};
 /// The reason why a part of an answer or of a push is left out.
 #[derive(Debug, Clone)]
 pub(crate) struct StateLoss {
-    /// The node of the first error.
-    pub(crate) node: Option<NodeId>,
-    pub(crate) reason: String,
+    /// The first fault of each node.
+    pub(crate) faults: Vec<(Option<NodeId>, String)>,
+    count: usize,
+    /// True if something is left out that the marks do not name.
+    pub(crate) has_unmarked: bool,
 }
 
 impl StateLoss {
     /// Returns the loss of a text with these extras, if it has one.
     pub(super) fn from_extras(schema: &Schema, extras: &StateExtras) -> Option<Self> {
-        let (count, error) = extras.dropped.as_ref()?;
-        let mut reason = invalid_data(schema, error);
-        if *count > 1 {
-            reason += &format!(" (the first of {count} faults)");
-        }
+        let dropped = extras.dropped.as_ref()?;
+        let faults = dropped.errors.iter().map(|error| (error.node(), describe(schema, error)));
+        Some(Self {
+            faults: faults.collect(),
+            count: dropped.count,
+            has_unmarked: dropped.has_unmarked,
+        })
+    }
 
-        let node = error.path.as_ref().and_then(|path| path.0.last()).map(|step| step.node);
-        Some(Self { node, reason })
+    /// Returns all faults in one text.
+    pub(crate) fn reason(&self) -> String {
+        let faults = Vec::from_iter(self.faults.iter().map(|(_, fault)| &**fault)).join("; ");
+        match self.count {
+            1 => format!("it sent invalid data: {faults}"),
+            count => format!("it sent invalid data, with {count} faults: {faults}"),
+        }
     }
 }
 

@@ -19,7 +19,7 @@ use quorate_model::state::operational::device::DeviceReport;
 use quorate_model::state::operational::invalid_values::invalid_paths;
 use quorate_model::yang::build::{ParsedContent, ParsedNode, position_key, rooted};
 use quorate_model::yang::error::{DataError, DataErrorKind};
-use quorate_model::yang::json::parse::JsonParser;
+use quorate_model::yang::json::parse::{JsonParser, OddValues};
 use quorate_model::yang::json::print::{push_string, push_value};
 use quorate_model::yang::json::state_extras::StateExtras;
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
@@ -126,7 +126,7 @@ impl ProviderAnswer {
             let parent = match self.parent(schema, &parser, &keys) {
                 Ok(parent) => parent,
                 Err(error) => {
-                    self.notes.count_dropped(1, error);
+                    self.notes.count_dropped(error);
                     continue;
                 }
             };
@@ -186,7 +186,7 @@ impl ProviderAnswer {
 
         match (parser.add_valid(self.node, data, &value), parser.extras.take()) {
             (Ok(()), notes) => self.notes.add_below(parent, notes),
-            (Err(error), _) => self.notes.count_dropped(1, error.below(parent)),
+            (Err(error), _) => self.notes.count_dropped(error.below(parent)),
         }
         Ok(())
     }
@@ -214,7 +214,7 @@ impl ProviderAnswer {
                 let found = parser
                     .scalar(*key, entry.entry(name.to_owned()).or_insert_with(|| text.clone()));
                 let other = found.ok().filter(|found| found != own);
-                other.inspect(|other| self.notes.count_dropped(1, foreign(name, other))).is_none()
+                other.inspect(|other| self.notes.count_dropped(foreign(name, other))).is_none()
             });
         }
         Ok(serde_json::to_string(&entries).unwrap_or_default().into())
@@ -256,11 +256,19 @@ impl ProviderAnswer {
     /// Returns the state as a tree from the root.
     ///
     /// # Errors
-    /// An entry is repeated, or all data have a wrong name or form. A chunk can be followed by valid ones.
-    pub(crate) fn finish(self, schema: &Schema) -> Result<ProvidedState, String> {
+    /// All data have a wrong name or form, or a chunk repeats an entry. An invalid chunk can be
+    /// followed by valid ones.
+    pub(crate) fn finish(mut self, schema: &Schema) -> Result<ProvidedState, String> {
+        let mut parser = JsonParser::for_device(schema, self.seed, ParsedContent::State);
+        if self.chunk.is_some() {
+            // The position of a repeated entry is not known.
+            parser.odd_values = OddValues::Refused;
+        }
+
         let mut tree = StateTree::default();
         for (parent, data) in self.instances {
-            let child = data.finish(schema, self.seed, self.node);
+            let child = parser.finish(self.node, data);
+            self.notes.add_below(&parent, parser.extras.take());
             let child = child.map_err(|error| invalid_data(schema, &error.below(&parent)))?;
             let Some(child) = child else { continue };
             let root = rooted(schema, self.seed, &parent.0, self.node, child);
@@ -274,7 +282,7 @@ impl ProviderAnswer {
         let marks = device_marks(schema, &self.notes);
         let is_useless = tree.root.is_empty() && invalid_paths(&marks).next().is_none();
         match loss {
-            Some(loss) if is_useless && self.chunk.is_none() => Err(loss.reason),
+            Some(loss) if is_useless && self.chunk.is_none() => Err(loss.reason()),
             loss => {
                 let report = DeviceReport { root: tree.root, marks, nodes: vec![self.node] };
                 Ok(ProvidedState { report, loss, extent: self.extent })
@@ -356,7 +364,7 @@ pub(super) fn path_with_keys(
 ) -> Result<String, DataError> {
     let node = path_text::parse_schema_path(schema, path).and_then(|mut nodes| nodes.pop());
     let node = node.ok_or_else(|| wrong(format!("{} is no path without keys", printable(path))))?;
-    let parser = JsonParser::new(schema, Seed::default(), ParsedContent::State);
+    let parser = JsonParser::for_device(schema, Seed::default(), ParsedContent::State);
     let given = |key: &NodeId| keys.get(&key_name(schema, *key, node));
     let value = |key: &NodeId| match given(key) {
         Some(json) => parser.scalar(*key, json),

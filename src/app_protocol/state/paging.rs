@@ -126,7 +126,9 @@ impl ListChunk {
             let Some(value) = value else { return Ok(None) };
 
             // A number that the provider writes as a string, or the other way round, has no other spelling.
-            let other = written.filter(|json| !is_spelled_as(json, &value));
+            // Bytes come as an object, and have none either.
+            let other =
+                written.filter(|json| !json.get().starts_with('{') && !is_spelled_as(json, &value));
             is_plain &= other.is_none();
             let json =
                 other.map_or_else(|| printed(schema, *key, &value), |it| it.get().to_owned());

@@ -68,8 +68,8 @@ pub(crate) fn pushed(
 
     let mut dropped = StateExtras::default();
     for (edit, mut extras) in parse_edits(schema, seed, ParsedContent::State, edits.get())? {
-        if let Some((count, error)) = extras.dropped.take() {
-            dropped.count_dropped(count, *error);
+        if let Some(own) = extras.dropped.take() {
+            dropped.add_dropped(*own);
         }
 
         let path = edit.parent.child(edit.target.node, edit.target.selector.clone());
@@ -125,6 +125,9 @@ fn apply(
 
     if removes(operation) || operation == EditOperation::Replace {
         tree.remove(schema, &keys);
+    }
+    if extras.removes_lost_entry {
+        tree.marks.remove(&keys);
     }
     for null in &extras.emptied {
         tree.remove(schema, &key_path(schema, null));

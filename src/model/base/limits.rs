@@ -206,6 +206,8 @@ pub(crate) const TRACE_BYTES_MAX: usize = 16 << 10;
 pub const GROWTH_BYTES_PER_LOOK: usize = 128 << 10;
 /// Bytes that a node of an edit or a tree takes besides its value, roughly.
 pub(crate) const MEMORY_OF_NODE: usize = 96;
+/// The schema nodes whose errors are kept from one answer or push of state.
+pub const DROPPED_ERRORS_MAX: usize = 32;
 /// The bytes of the mark of a device on one node, with its path, roughly.
 pub const MEMORY_OF_MARK: usize = 256;
 /// Bytes of memory for an entry in a page, a table or a list of changes, which shares its content with the tree.

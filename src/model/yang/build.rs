@@ -99,13 +99,26 @@ impl ParsedNode {
         seed: Seed,
         node: NodeId,
     ) -> Result<Option<Child>, DataError> {
+        match self.finish_distinct(schema, seed, node) {
+            (child, None) => Ok(child),
+            (_, Some(error)) => Err(error),
+        }
+    }
+
+    /// Returns the data of `node` with only the first entry of each key, and the error of a
+    /// repeated one.
+    pub(crate) fn finish_distinct(
+        self,
+        schema: &Schema,
+        seed: Seed,
+        node: NodeId,
+    ) -> (Option<Child>, Option<DataError>) {
         if self.rows.is_empty() {
-            return Ok(self.child);
+            return (self.child, None);
         }
-        match Entries::from_rows(order(schema, node), seed, self.rows) {
-            Ok(entries) => Ok(Some(Child::List(entries))),
-            Err(entry) => Err(repeated(schema, node, schema.selector_of(node, entry.as_ref()))),
-        }
+        let (entries, again) = Entries::from_first_rows(order(schema, node), seed, self.rows);
+        let selector = again.map(|entry| schema.selector_of(node, entry.as_ref()));
+        (Some(Child::List(entries)), selector.map(|selector| repeated(schema, node, selector)))
     }
 }
 

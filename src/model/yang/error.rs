@@ -163,6 +163,11 @@ impl DataError {
         self
     }
 
+    /// Returns the last node of its path.
+    pub fn node(&self) -> Option<super::schema::NodeId> {
+        self.path.as_ref()?.0.last().map(|step| step.node)
+    }
+
     /// Returns the same error with an app-tag.
     pub fn tagged(mut self, app_tag: impl Into<String>) -> Self {
         self.app_tag = Some(app_tag.into());

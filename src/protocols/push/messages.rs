@@ -68,7 +68,9 @@ impl PushEncoding {
         data: Option<Chunks>,
     ) -> PushMessage {
         let Envelope { head, mut tail } = self.data_envelope(kind);
-        if update.is_incomplete || update.churn.is_incomplete || data.is_none() {
+        // A patch reports an invalid value as deleted, so it lacks nothing.
+        let lacks_values = update.lacks_values && matches!(kind, UpdateKind::Contents);
+        if update.is_incomplete || lacks_values || update.churn.is_incomplete || data.is_none() {
             tail.push_str(match self {
                 Self::Xml => "<incomplete-update/>",
                 Self::Json => r#","incomplete-update":[null]"#,

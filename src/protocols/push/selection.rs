@@ -51,6 +51,8 @@ pub struct DataUpdate {
     pub after: Tree,
     /// True if the data of a provider are missing.
     pub is_incomplete: bool,
+    /// True if invalid values of the device are left out of `after`.
+    pub lacks_values: bool,
     /// `after` without the last answers of failed providers, if it has such answers.
     pub current: Option<Tree>,
     pub churn: Churn,

@@ -236,6 +236,7 @@ impl GroupTask {
             touched: roots.into_iter().collect(),
             conditions,
         });
+        let lacks_values = self.session.lacks_values(selection, &reports).await;
         let after = self.session.select(selection, &sources.view, reports, earlier).await?;
 
         // After a failure, even equal data are published, so that the subscriptions resume.
@@ -252,7 +253,8 @@ impl GroupTask {
             // The clock is read under the lock, so that the times of each subscriber ascend.
             let time = clock::event_time();
             let is_incomplete = polled.is_incomplete;
-            let update = DataUpdate { time, after, is_incomplete, ..DataUpdate::default() };
+            let update =
+                DataUpdate { time, after, is_incomplete, lacks_values, ..DataUpdate::default() };
             published.add(Ok(update), sources.bytes);
         });
         Ok(())

@@ -155,15 +155,35 @@ impl ClientSession {
         };
         let after = select(polled.reports()).await?;
 
+        let is_incomplete = polled.is_incomplete || !replicated.partial.is_empty();
+        let reports = [pushed, polled.reports(), replicated.reports].concat();
+        let lacks_values = self.lacks_values(selection, &reports).await;
+        Ok(DataUpdate {
+            time,
+            after,
+            is_incomplete,
+            lacks_values,
+            current,
+            ..DataUpdate::default()
+        })
+    }
+
+    /// Returns whether invalid values of these reports are left out of a selection.
+    pub(super) async fn lacks_values(
+        &self,
+        selection: &Selection,
+        reports: &[DeviceReport],
+    ) -> bool {
+        if reports.iter().all(|report| report.marks.is_empty()) {
+            return false;
+        }
+
         let rights = self.current_rights().await;
-        let lacks_values = |report: &DeviceReport| {
-            let nodes = report.incomplete_nodes(self.schema(), &selection.demand);
-            nodes.iter().any(|node| selection.consults(self.schema(), rights.as_deref(), *node))
+        let is_wanted = |node| selection.consults(self.schema(), rights.as_deref(), node);
+        let lacking = |report: &DeviceReport| {
+            report.incomplete_nodes(self.schema(), &selection.demand, &is_wanted)
         };
-        let is_incomplete = polled.is_incomplete
-            || !replicated.partial.is_empty()
-            || pushed.iter().chain(&replicated.reports).any(lacks_values);
-        Ok(DataUpdate { time, after, is_incomplete, current, ..DataUpdate::default() })
+        reports.iter().any(|report| !lacking(report).is_empty())
     }
 
     /// Returns the state of providers, and that of the agent.
@@ -185,7 +205,7 @@ impl ClientSession {
 
         for (path, answer) in answers.await {
             if let Some(answer) = answer {
-                state.is_incomplete |= answer.loss.is_some();
+                state.is_incomplete |= answer.loss.is_some_and(|loss| loss.has_unmarked);
                 state.answers.push(LastAnswer { path, report: answer.report, fails_since: None });
             } else {
                 state.is_incomplete = true;

@@ -9,6 +9,7 @@ use quorate_model::request::filter::demand::Demand;
 use quorate_model::request::keyed_path::KeyedPath;
 use quorate_model::state::read::{Read, ReadOutput, Reading};
 use quorate_model::yang::schema::{NodeId, Schema};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The state that a read lacks.
@@ -16,6 +17,8 @@ use std::sync::Arc;
 pub(super) struct StateGaps {
     /// The paths of the providers whose state is missing.
     pub(super) incomplete: Vec<String>,
+    /// True if more than invalid values is missing.
+    pub(super) may_lack_data: bool,
     /// Set if the read has only a page of its list.
     pub(super) page_end: Option<PageEnd>,
     failure: Option<Box<ProviderFailure>>,
@@ -89,8 +92,15 @@ pub(super) async fn with_device_state(
     }
     incomplete.dedup();
 
+    let may_lack_data = !incomplete.is_empty();
+    for node in BTreeSet::from_iter(state.with_invalid) {
+        if state.partial.iter().all(|path| path.node != node) {
+            incomplete.push(schema.path_names(node));
+        }
+    }
+
     reading.device = state.reports;
-    Ok((reading, StateGaps { incomplete, page_end: state.page_end, failure }))
+    Ok((reading, StateGaps { incomplete, may_lack_data, page_end: state.page_end, failure }))
 }
 
 /// Returns the error of the first failed provider. Its reason can contain data.

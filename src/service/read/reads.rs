@@ -56,6 +56,8 @@ pub(crate) struct Answered {
     pub(crate) cluster: Arc<ClusterView>,
     /// The paths of the providers whose state is missing.
     pub(crate) incomplete: Vec<String>,
+    /// True if more than invalid values is missing, so that data may exist which the output lacks.
+    pub(crate) may_lack_data: bool,
     /// True if the data may lack acknowledged changes.
     pub(crate) is_stale: bool,
     /// True if access rules may hide data from the user.
@@ -239,6 +241,7 @@ impl ClientSession {
                 output,
                 cluster: Arc::clone(&view.cluster),
                 incomplete: Vec::new(),
+                may_lack_data: false,
                 is_stale: false,
                 is_partial: false,
                 etag,
@@ -321,7 +324,8 @@ impl ClientSession {
 
         let answered = self.evaluate(reading).await?;
         gaps.check(self.schema(), &answered.output)?;
-        Ok(Answered { incomplete: gaps.incomplete, page_end: gaps.page_end, ..answered })
+        let StateGaps { incomplete, may_lack_data, page_end, .. } = gaps;
+        Ok(Answered { incomplete, may_lack_data, page_end, ..answered })
     }
 
     /// Applies the filter of a read that has all its sources.
@@ -338,6 +342,7 @@ impl ClientSession {
             output,
             cluster,
             incomplete: Vec::new(),
+            may_lack_data: false,
             is_stale: false,
             is_partial: false,
             etag: None,

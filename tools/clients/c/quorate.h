@@ -6,8 +6,9 @@
  * delays votes: give it a quorate_open and a thread of its own.
  *
  * Data follow RFC 7951, so numbers of 64 bits and decimals are texts. The JSON that you pass can also
- * have the nan and inf of printf, and any bytes in its strings. The agent replaces control characters and
- * bytes that are not UTF-8 in state, notifications and output, and refuses them in keys and configuration. */
+ * have the nan and inf of printf, and any bytes in its strings. The agent replaces the characters that XML
+ * forbids and bytes that are not UTF-8 in state, notifications and output, and refuses
+ * them in keys and configuration. */
 #ifndef QUORATE_H
 #define QUORATE_H
 

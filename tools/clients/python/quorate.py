@@ -2,7 +2,7 @@
 
 Create an `Application`, register functions with its decorators, and call `run`. Data follow
 RFC 7951, so numbers of 64 bits and decimals are strings. Your own data can also contain the
-values that `yang_text` takes, such as bytes for a binary leaf.
+values that `yang_text` takes, such as bytes for a binary leaf or a string.
 
 The functions for changes and notifications run in turn in the thread that called `run`. Each read,
 operation or login has a thread of its own, so it never delays a vote; but it may begin only
@@ -1245,8 +1245,13 @@ def _line(**members):
     return _encode({"jsonrpc": "2.0", **members})
 
 
+def _json_value(value: object) -> object:
+    """Returns the JSON for another type. Only the agent knows whether bytes are binary or text."""
+    return {"@bytes": yang_text(value)} if isinstance(value, _BYTES) else yang_text(value)
+
+
 _encode_finite = json.JSONEncoder(separators=(",", ":"), allow_nan=False, check_circular=False,
-                                  default=yang_text).encode
+                                  default=_json_value).encode
 
 
 def _encode(value: object) -> str:
@@ -1254,7 +1259,7 @@ def _encode(value: object) -> str:
     try:
         text = _encode_finite(value)
     except ValueError:
-        text = json.dumps(value, separators=(",", ":"), default=yang_text)
+        text = json.dumps(value, separators=(",", ":"), default=_json_value)
         text = _NOT_FINITE.sub(lambda found: f'"{yang_text(float(found[1]))}"' if found[1] else found[0], text)
 
     if r"\ud" in text:
@@ -1283,7 +1288,7 @@ def _state_edit(edit: object) -> object:
 def _with_xml_decoded(state: object, path: str) -> object:
     """Returns the state at `path`, with text in place of bytes that begin with the XML element of that node.
 
-    All other bytes are binary values.
+    All other bytes are the values of leafs.
     """
     if isinstance(state, bytes):
         element = _FIRST_ELEMENT.match(state)

@@ -56,7 +56,7 @@ impl GnmiCall {
         let sample = self.counted_sample(query).await;
         match &sample {
             Ok(update) => {
-                if update.data.is_incomplete {
+                if update.data.is_incomplete || update.data.lacks_values {
                     *lock(&self.warnings) = vec![("quorate-incomplete", true.to_string())];
                 }
                 record.with_reply(|text| text.data(update.data.after.root.as_ref())).end("ok")

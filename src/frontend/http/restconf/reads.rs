@@ -54,6 +54,8 @@ struct FoundData {
     revision: u64,
     /// The parts of the state that are missing.
     incomplete: Vec<String>,
+    /// True if a missing target may exist.
+    may_lack_data: bool,
     is_stale: bool,
     /// The `Link` to the next page, if the target is a page and not the last one.
     next_page: Option<String>,
@@ -127,11 +129,12 @@ impl Exchange<'_> {
 
         let is_partial = node.is_none() && self.session.exports_partly().await;
         let content = if let Some(node) = node {
+            let lacking = if found.may_lack_data { &*found.incomplete } else { &[] };
             let target = match found.target {
                 Some(target) => target,
                 None => Box::pin(self.empty_target(&selection, &source, node))
                     .await
-                    .map_err(|error| unless_incomplete(error, &found.incomplete))?,
+                    .map_err(|error| unless_incomplete(error, lacking))?,
             };
             BodyChunks::for_node(schema, encoding, node, target, found.shown)?
         } else if is_partial {
@@ -212,8 +215,16 @@ impl Exchange<'_> {
             None => selection.read(schema, None),
         };
 
-        let Answered { output, cluster, incomplete, is_stale, version, page_end, .. } =
-            self.session.read(read, options).await?;
+        let Answered {
+            output,
+            cluster,
+            incomplete,
+            may_lack_data,
+            is_stale,
+            version,
+            page_end,
+            ..
+        } = self.session.read(read, options).await?;
         let ReadOutput::Data(tree, late, origins, provenance) = output else {
             unreachable!("this read returns data")
         };
@@ -232,6 +243,7 @@ impl Exchange<'_> {
             version,
             revision: cluster.revision,
             incomplete,
+            may_lack_data,
             is_stale,
             next_page: None,
             entry_count: None,

@@ -28,11 +28,18 @@ impl DeviceReport {
         Self { root, marks, nodes: self.nodes.clone() }
     }
 
-    /// Returns the offered nodes that lack something that `demand` needs, because it was invalid.
-    pub fn incomplete_nodes(&self, schema: &Schema, demand: &Demand) -> Vec<NodeId> {
+    /// Returns the offered nodes that lack something because it was invalid. It counts only if
+    /// `demand` needs it, and its node `is_wanted`.
+    pub fn incomplete_nodes(
+        &self,
+        schema: &Schema,
+        demand: &Demand,
+        is_wanted: &dyn Fn(NodeId) -> bool,
+    ) -> Vec<NodeId> {
         let is_incomplete = |offered: &NodeId| {
+            let counts = |node: NodeId| is_inside(schema, node, *offered) && is_wanted(node);
             invalid_paths(&self.marks).any(|path| {
-                path.0.last().is_some_and(|(node, _)| is_inside(schema, *node, *offered))
+                path.0.last().is_some_and(|(node, _)| counts(*node))
                     && demand.needs_instance(schema, path)
             })
         };

@@ -3,6 +3,7 @@
 mod any;
 pub mod any_object;
 mod any_verbatim;
+mod bytes;
 pub mod parse;
 pub mod print;
 pub mod references;

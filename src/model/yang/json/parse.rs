@@ -52,6 +52,8 @@ pub struct JsonParser<'s> {
     /// True if `extras` get the members with the value `null`.
     pub records_nulls: bool,
     pub odd_values: OddValues,
+    /// True if a value may be an object with bytes.
+    takes_bytes: bool,
     /// True if a member is skipped that only the offered models have.
     pub skips_later: bool,
     /// The top-level nodes that come before their namesakes, if a name has no module.
@@ -89,6 +91,7 @@ impl<'s> JsonParser<'s> {
             allows_null,
             records_nulls: false,
             odd_values: OddValues::Refused,
+            takes_bytes: false,
             skips_later: content == ParsedContent::State,
             preferred_tops: Vec::new(),
             data_error: Cell::new(None),
@@ -166,7 +169,7 @@ impl<'s> JsonParser<'s> {
     pub fn value(&self, node: NodeId, text: &str) -> Result<Option<Child>, DataError> {
         let mut data = ParsedNode::default();
         self.add(node, &mut data, text)?;
-        data.finish(self.schema, self.seed, node)
+        self.finish(node, data)
     }
 
     /// Parses the value of `node` into `data`. Entries are added to the earlier ones.
@@ -206,7 +209,7 @@ impl<'s> JsonParser<'s> {
         let start = self.extras_position();
         let Err(error) = parse() else { return true };
         self.truncate_extras(start);
-        self.extras.borrow_mut().count_dropped(1, error);
+        self.extras.borrow_mut().count_dropped(error);
         false
     }
 
@@ -236,7 +239,8 @@ impl<'s> JsonParser<'s> {
 
     /// Returns the canonical form of a single value of the leaf or leaf-list `node`.
     pub fn scalar(&self, node: NodeId, json: &RawValue) -> Result<Text, DataError> {
-        let (schema, json) = (self.schema, json.get());
+        let schema = self.schema;
+        let json = &*self.without_bytes(node, json.get());
         if !self.allows_short_values {
             return scalar_of(schema, node, json);
         }
@@ -327,7 +331,7 @@ impl Object<'_, '_> {
         tagged: &mut BTreeSet<NodeId>,
     ) -> Result<(), A::Error> {
         let parser = self.parser;
-        let JsonParser { schema, seed, content, .. } = *parser;
+        let JsonParser { schema, content, .. } = *parser;
         // Members mostly come in the order of the schema, so the next children are tried first.
         let parent =
             self.node.filter(|_| content != ParsedContent::Output).map(|id| schema.node(id));
@@ -378,7 +382,7 @@ impl Object<'_, '_> {
                 self.add_later_keys(map, siblings);
                 return Err(parser.fail(failure));
             }
-            if let Some(child) = data.finish(schema, seed, node).map_err(|f| parser.fail(f))? {
+            if let Some(child) = parser.finish(node, data).map_err(|f| parser.fail(f))? {
                 siblings.put(schema, node, child).map_err(|failure| parser.fail(failure))?;
             }
         }

@@ -2,8 +2,8 @@
 //! and replaces the characters that YANG and XML forbid (RFC 7950, 9.3.4 and 9.4).
 
 use super::scalar::scalar_of;
-use crate::yang::error::DataError;
-use crate::yang::schema::{NodeId, Schema, Type, TypeId};
+use crate::yang::error::{DataError, DataErrorKind};
+use crate::yang::schema::{NodeId, Schema, Type};
 use crate::yang::tree::Text;
 use crate::yang::types::is_yang_character;
 use std::borrow::Cow;
@@ -26,9 +26,10 @@ pub(super) fn repaired_scalar(
         return scalar_of(schema, node, &replaced);
     }
 
-    let mut digits = BTreeSet::new();
-    if let Some(type_id) = schema.type_of(node) {
-        add_fraction_digits(schema, type_id, &mut digits);
+    let digits = fraction_digits(schema, node);
+    if is_not_finite(json) && !digits.is_empty() {
+        let message = format!("{} is not a finite number", json.trim_matches('"'));
+        return Err(DataError::new(DataErrorKind::InvalidValue, message));
     }
 
     // In a union, the member with the most digits loses the least.
@@ -87,28 +88,20 @@ fn first_character(json: &str) -> (bool, usize) {
     }
 }
 
-/// Adds the fraction digits of a numeric type, or of its numeric members. The schema has no
-/// circular types.
-fn add_fraction_digits(schema: &Schema, type_id: TypeId, digits: &mut BTreeSet<u8>) {
-    let info = schema.type_info(type_id);
-    if let Type::Union(members) = info {
-        members.iter().for_each(|member| add_fraction_digits(schema, *member, digits));
-    } else if let Type::Leafref { target_type, .. } = info {
-        add_fraction_digits(schema, *target_type, digits);
-    } else if let Type::Decimal64 { fraction_digits, .. } = info {
-        digits.insert(*fraction_digits);
-    } else if matches!(info, Type::Int { .. } | Type::Uint { .. }) {
-        digits.insert(0);
-    }
+/// Returns the fraction digits of the numeric types that a node can have.
+fn fraction_digits(schema: &Schema, node: NodeId) -> BTreeSet<u8> {
+    let digits = |member: &Type| {
+        if let Type::Decimal64 { fraction_digits, .. } = member {
+            return Some(*fraction_digits);
+        }
+        matches!(member, Type::Int { .. } | Type::Uint { .. }).then_some(0)
+    };
+    schema.member_types(node).into_iter().filter_map(digits).collect()
 }
 
 /// Returns whether the node can have a decimal64.
 pub(super) fn has_decimals(schema: &Schema, node: NodeId) -> bool {
-    let mut digits = BTreeSet::new();
-    if let Some(type_id) = schema.type_of(node) {
-        add_fraction_digits(schema, type_id, &mut digits);
-    }
-    digits.last().is_some_and(|most| *most > 0)
+    fraction_digits(schema, node).last().is_some_and(|most| *most > 0)
 }
 
 /// Rounds a decimal number, a half away from zero, and returns it as a JSON number. It works on the

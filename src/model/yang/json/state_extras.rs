@@ -1,5 +1,6 @@
 //! The extras of a text with state, apart from its valid data: metadata (RFC 7952), and errors.
 
+use crate::base::limits::DROPPED_ERRORS_MAX;
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::origin::{DataOrigin, DeviceMark};
 use crate::yang::path::InstancePath;
@@ -12,8 +13,19 @@ pub struct StateExtras {
     pub marks: Vec<(InstancePath, DeviceMark)>,
     /// The leaf-lists with an empty array, or the members with `null`. A tree has no place for them.
     pub emptied: Vec<InstancePath>,
-    /// The number of invalid nodes that are left out, and the error of the first one.
-    pub dropped: Option<(usize, Box<DataError>)>,
+    pub dropped: Option<Box<DroppedNodes>>,
+    /// True if the text removes an entry whose key is invalid.
+    pub removes_lost_entry: bool,
+}
+
+/// The invalid nodes that are left out.
+#[derive(Debug, Default)]
+pub struct DroppedNodes {
+    pub count: usize,
+    /// The first error of each schema node, up to `DROPPED_ERRORS_MAX`.
+    pub errors: Vec<DataError>,
+    /// True if one of them has left no mark, so that it is not known what is missing.
+    pub has_unmarked: bool,
 }
 
 #[derive(Deserialize)]
@@ -35,9 +47,27 @@ impl StateExtras {
         self.marks.iter().any(|(_, mark)| *mark == DeviceMark::Invalid)
     }
 
-    /// Counts nodes that are left out.
-    pub fn count_dropped(&mut self, count: usize, error: DataError) {
-        self.dropped.get_or_insert_with(|| (0, Box::new(error))).0 += count;
+    /// Counts a node that is left out without a mark.
+    pub fn count_dropped(&mut self, error: DataError) {
+        self.add_dropped(DroppedNodes { count: 1, errors: vec![error], has_unmarked: true });
+    }
+
+    /// Counts a node that is left out, and gets a mark.
+    pub fn count_marked(&mut self, error: DataError) {
+        self.add_dropped(DroppedNodes { count: 1, errors: vec![error], has_unmarked: false });
+    }
+
+    /// Counts the nodes that another text has lost.
+    pub fn add_dropped(&mut self, other: DroppedNodes) {
+        let own = self.dropped.get_or_insert_default();
+        own.count += other.count;
+        own.has_unmarked |= other.has_unmarked;
+        for error in other.errors {
+            let is_new = own.errors.iter().all(|known| known.node() != error.node());
+            if is_new && own.errors.len() < DROPPED_ERRORS_MAX {
+                own.errors.push(error);
+            }
+        }
     }
 
     /// Adds the extras of the node at `path`.
@@ -50,8 +80,9 @@ impl StateExtras {
             own.0.splice(..0, path.0.iter().cloned());
             self.emptied.push(own);
         }
-        if let Some((count, error)) = inner.dropped {
-            self.count_dropped(count, error.below(path));
+        if let Some(dropped) = inner.dropped {
+            let errors = dropped.errors.into_iter().map(|error| error.below(path)).collect();
+            self.add_dropped(DroppedNodes { errors, ..*dropped });
         }
     }
 }

@@ -257,6 +257,23 @@ impl Schema {
         }
     }
 
+    /// Returns the types that the values of a node can have, behind all unions and leafrefs.
+    pub(crate) fn member_types(&self, node: NodeId) -> Vec<&Type> {
+        let mut members = Vec::new();
+        let mut pending = Vec::from_iter(self.type_of(node));
+        // The loop ends, because libyang rejects circular leafrefs.
+        while let Some(info) = pending.pop().map(|type_id| self.type_info(type_id)) {
+            if let Type::Union(inner) = info {
+                pending.extend(inner);
+            } else if let Type::Leafref { target_type, .. } = info {
+                pending.push(*target_type);
+            } else {
+                members.push(info);
+            }
+        }
+        members
+    }
+
     /// Returns the member of a union to which a canonical value of `node` belongs.
     pub(crate) fn member_of(
         &self,

@@ -6,6 +6,7 @@ use crate::base::memory::growth;
 use crate::yang::build::{ParsedContent, ParsedNode, UNSET};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::json::any::xml_of;
+use crate::yang::json::bytes::string_of_bytes;
 use crate::yang::json::repair::{
     has_decimals, is_not_finite, repaired_scalar, with_allowed_characters,
 };
@@ -14,6 +15,7 @@ use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::{NodeId, NodeKind, Schema};
 use crate::yang::tree::{Child, Container, Seed, Text};
 use serde_json::value::RawValue;
+use std::borrow::Cow;
 
 /// The treatment of values that their type refuses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,7 +46,29 @@ impl<'s> JsonParser<'s> {
             ParsedContent::Output => OddValues::Repaired,
             ParsedContent::Configuration | ParsedContent::Input => OddValues::Refused,
         };
-        Self { odd_values, ..Self::new(schema, seed, content) }
+        Self { odd_values, takes_bytes: true, ..Self::new(schema, seed, content) }
+    }
+
+    /// Returns the value as a JSON string if it is an object with bytes, and else as it is.
+    pub(super) fn without_bytes<'j>(&self, node: NodeId, json: &'j str) -> Cow<'j, str> {
+        let may_have_bytes = self.takes_bytes && json.starts_with('{');
+        let string = may_have_bytes.then(|| string_of_bytes(self.schema, node, json)).flatten();
+        string.map_or(json.into(), Cow::Owned)
+    }
+
+    /// Returns the data of `node`, if there are any. Of entries with the same keys, the later
+    /// ones may be left out.
+    pub fn finish(&self, node: NodeId, data: ParsedNode) -> Result<Option<Child>, DataError> {
+        let (child, repetition) = data.finish_distinct(self.schema, self.seed, node);
+        match repetition {
+            None => {}
+            Some(error) if self.odd_values == OddValues::Omitted => {
+                self.extras.borrow_mut().count_marked(error);
+                self.mark_invalid(node)?;
+            }
+            Some(error) => return Err(error),
+        }
+        Ok(child)
     }
 
     /// Returns one value of a leaf or leaf-list, or `None` if it is left out.
@@ -67,12 +91,13 @@ impl<'s> JsonParser<'s> {
             return self.omit(node, error).map(|()| None);
         }
 
+        let json = &*self.without_bytes(node, json);
         // serde_json writes NaN as null.
         let lacks_number = is_not_finite(json) || json == "null";
         match repaired_scalar(self.schema, node, json, error) {
             Ok(value) => Ok(Some(value)),
             Err(error) if self.odd_values == OddValues::Repaired && lacks_number => {
-                self.extras.borrow_mut().count_dropped(1, error);
+                self.extras.borrow_mut().count_dropped(error);
                 Ok(info.elements().is_none().then(|| UNSET.into()))
             }
             Err(error) => self.omit(node, error).map(|()| None),
@@ -97,6 +122,7 @@ impl<'s> JsonParser<'s> {
 
     /// Returns the content of anydata or anyxml as XML, or `None` if it is left out.
     pub(super) fn any_value(&self, node: NodeId, json: &str) -> Result<Option<String>, DataError> {
+        let json = &*self.without_bytes(node, json);
         let json = match self.odd_values {
             OddValues::Refused => json.into(),
             OddValues::Repaired | OddValues::Omitted => {
@@ -112,7 +138,7 @@ impl<'s> JsonParser<'s> {
         if self.odd_values != OddValues::Omitted {
             return Err(error);
         }
-        self.extras.borrow_mut().count_dropped(1, error.below(&path_of(node)));
+        self.extras.borrow_mut().count_marked(error.below(&path_of(node)));
         self.mark_invalid(node)
     }
 
@@ -160,7 +186,7 @@ impl<'s> JsonParser<'s> {
             }
             Err(error) if matches!(error.kind, DataErrorKind::MissingKey { .. }) => {
                 if !self.has_invalid_key(start) {
-                    self.extras.borrow_mut().count_dropped(1, error);
+                    self.extras.borrow_mut().count_marked(error);
                 }
                 self.truncate_extras(start);
                 self.mark_invalid(list)

@@ -1,6 +1,6 @@
 //! Parses the value of one member, by the kind of its node.
 
-use super::{JsonParser, Object};
+use super::{JsonParser, Object, OddValues};
 use crate::yang::build::{ParsedNode, add_value};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::json::any::xml_of;
@@ -122,9 +122,12 @@ impl<'de> Visitor<'de> for Value<'_, '_> {
             while let Some(json) = array.next_element::<&RawValue>()? {
                 parser.last_address.set(json.get().as_ptr().addr());
                 let value = parser.leaf_value(node, json).map_err(|error| parser.fail(error))?;
-                if let Some(value) = value {
-                    add_value(schema, seed, node, &mut data.child, value)
-                        .map_err(|error| parser.fail(error))?;
+                let Some(value) = value else { continue };
+                match add_value(schema, seed, node, &mut data.child, value) {
+                    // Rounding can make values equal, and configuration has each only once.
+                    Err(DataError { kind: DataErrorKind::NotUnique { .. }, .. })
+                        if parser.odd_values != OddValues::Refused => {}
+                    added => added.map_err(|error| parser.fail(error))?,
                 }
             }
             if parser.records_emptied && data.child.is_none() {

@@ -84,11 +84,21 @@ impl<V> Entries<V> {
     ///
     /// # Errors
     /// The value is that of an entry whose key is repeated.
-    pub(crate) fn from_rows(
+    pub(crate) fn from_rows(order: OrderedBy, seed: Seed, rows: Vec<(Key, V)>) -> Result<Self, V>
+    where
+        V: EntryValue,
+    {
+        let (entries, repeated) = Self::from_first_rows(order, seed, rows);
+        repeated.map_or(Ok(entries), Err)
+    }
+
+    /// Creates entries like `from_rows`, from the first row of each key. Also returns the value of
+    /// a row that is left out.
+    pub(crate) fn from_first_rows(
         order: OrderedBy,
         seed: Seed,
         mut rows: Vec<(Key, V)>,
-    ) -> Result<Self, V>
+    ) -> (Self, Option<V>)
     where
         V: EntryValue,
     {
@@ -98,11 +108,13 @@ impl<V> Entries<V> {
         }
         let mut sorted: Vec<_> = rows.iter().collect();
         sorted.sort_by_key(|(key, _)| key);
-        if let Some([_, (_, value)]) =
-            sorted.windows(2).find(|it| matches!(it, [a, b] if a.0 == b.0))
-        {
-            return Err(value.clone());
+        let pair = sorted.array_windows().find(|[first, second]| first.0 == second.0);
+        let repeated = pair.map(|[_, (_, value)]| value.clone());
+        if repeated.is_some() {
+            let mut keys = BTreeSet::new();
+            rows.retain(|(key, _)| keys.insert(key.clone()));
         }
+
         let (mut pages, mut anchors) = (PagesBuilder::new(seed), AnchorsBuilder::default());
         for (key, value) in rows {
             let value = value.stored(seed);
@@ -111,7 +123,8 @@ impl<V> Entries<V> {
                 OrderedBy::User => anchors.push(key.clone(), pages.push(key, value)),
             }
         }
-        Ok(Self { order, pages: pages.finish(), anchors: anchors.finish(seed), is_pinned: false })
+        let anchors = anchors.finish(seed);
+        (Self { order, pages: pages.finish(), anchors, is_pinned: false }, repeated)
     }
 
     /// Returns whether the system or the user orders the entries.

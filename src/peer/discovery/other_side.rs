@@ -31,7 +31,8 @@ impl SeedProbe {
 
         let (sender, mut found) = mpsc::channel(1);
         let mut probes = JoinSet::new();
-        for address in addresses.into_iter().cloned() {
+        for address in addresses {
+            let address = address.clone();
             let secret = self.secret;
             let query = SeedRequest::CompareSides(own.clone());
             let sender = sender.clone();

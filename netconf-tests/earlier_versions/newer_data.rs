@@ -41,10 +41,10 @@ fn import(node: &Node, json: &str) -> Output {
     command.output().unwrap()
 }
 
-/// Checks that 0.1.8 refuses these data, but takes them from a newer leader and from its own disk, and
-/// goes on with other changes. It shows them with the text `shown`.
+/// Checks that 0.1.8 refuses these data, but takes them from a newer leader and from its own disk.
+/// It shows them with the text `shown`, and its reply to another change contains `reply`.
 #[track_caller]
-fn check(json: &str, shown: &str) {
+fn check(json: &str, shown: &str, reply: &str) {
     let models = tempfile::tempdir().unwrap();
     std::fs::write(models.path().join("device.yang"), DEVICE).unwrap();
     std::fs::write(models.path().join("mounted.yang"), MOUNTED).unwrap();
@@ -70,7 +70,9 @@ fn check(json: &str, shown: &str) {
 
     install(&mut cluster.nodes[0], earlier());
     let note = "<note xmlns='urn:device'>other</note>";
-    eventually("a write", || cluster.session(0).edit("running", note).is_ok().then_some(()));
+    eventually("a write", || {
+        cluster.session(0).edit("running", note).raw.contains(reply).then_some(())
+    });
     cluster.await_same_data();
     for node in [0, joined] {
         let running = cluster.session(node).read("running");
@@ -87,25 +89,27 @@ fn check(json: &str, shown: &str) {
 #[test]
 #[ignore = "tools/check --long builds release 0.1.8, and names it in QUORATE_TEST_EARLIER"]
 fn an_entry_without_its_obsolete_nodes_opens() {
-    check(r#"{"device:tunnel": [{"name": "plain"}]}"#, "plain");
+    check(r#"{"device:tunnel": [{"name": "plain"}]}"#, "plain", "<ok/>");
 }
 
 #[test]
 #[ignore = "tools/check --long builds release 0.1.8, and names it in QUORATE_TEST_EARLIER"]
 fn entries_that_share_the_remaining_leafs_of_a_unique_open() {
     let peers = r#"{"name": "first", "address": "a"}, {"name": "second", "address": "a"}"#;
-    check(&format!(r#"{{"device:peer": [{peers}]}}"#), "second");
+    check(&format!(r#"{{"device:peer": [{peers}]}}"#), "second", "<ok/>");
 }
 
 #[test]
 #[ignore = "tools/check --long builds release 0.1.8, and names it in QUORATE_TEST_EARLIER"]
 fn a_string_in_a_union_that_looks_like_a_number_opens() {
-    check(r#"{"device:metric": "+20"}"#, "+20");
+    check(r#"{"device:metric": "+20"}"#, "+20", "<ok/>");
 }
 
 #[test]
 #[ignore = "tools/check --long builds release 0.1.8, and names it in QUORATE_TEST_EARLIER"]
 fn an_instance_identifier_that_starts_at_its_mount_point_opens() {
     let root = r#""mounted:port": [{"name": "p"}], "mounted:uplink": "/mounted:port[name='p']""#;
-    check(&format!(r#"{{"device:element": [{{"name": "e", "root": {{{root}}}}}]}}"#), "name='p']");
+    let json = format!(r#"{{"device:element": [{{"name": "e", "root": {{{root}}}}}]}}"#);
+    // 0.1.8 looks for the target at the top level, whatever is changed.
+    check(&json, "name='p']", "instance-required");
 }

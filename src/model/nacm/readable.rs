@@ -9,7 +9,7 @@ use crate::yang::schema::{NodeId, OrderedBy, Schema};
 use crate::yang::tree::container::ContainerBuilder;
 use crate::yang::tree::{
     Child, ChildRef, Container, ContainerExistence, ContainerRef, Diff, Entries, EntriesBuilder,
-    EntriesChange, EntriesRef, EntryChange, Key, KeyPath, NodeChange, Seed, Text, Tree, TreeValue,
+    EntriesChange, EntriesRef, EntryChange, KeyPath, NodeChange, Seed, Text, Tree, TreeValue,
     diff_within,
 };
 
@@ -253,47 +253,50 @@ impl Pruner<'_> {
         part: &impl Fn(&mut Self, V::Ref<'_>, Since<'_, V::Ref<'_>, D>) -> Result<Option<V>, Stopped>,
     ) -> Result<Option<Entries<V>>, Stopped> {
         let Some((earlier, EntriesChange::Changed { entries, placed })) = since else {
-            let list = self.in_order_of(data, |this, _, entry| part(this, entry, None))?;
+            let list = self.new_entries(data, |this, entry| part(this, entry, None))?;
             self.bytes += list.as_ref().map_or(0, Entries::len).saturating_mul(BYTES_PER_NODE);
             return Ok(list);
         };
         let mut list = earlier
             .map(EntriesRef::to_owned)
             .unwrap_or_else(|| Entries::new(data.order(), self.seed));
-        let mut is_in_order = placed.is_empty();
+        let mut unplaced = Vec::new();
         for (key, change) in entries {
             self.steps.take(STEPS_PER_CHANGED_ENTRY)?;
             let known = earlier.and_then(|earlier| earlier.get(key));
             let since =
                 if let EntryChange::Changed(diff) = change { Some((known, diff)) } else { None };
             let entry = data.get(key).map(|entry| part(self, entry, since)).transpose()?.flatten();
-            if known.is_none() && entry.is_some() {
-                is_in_order &= data.order() == OrderedBy::System;
+            let is_new = known.is_none() && entry.is_some();
+            if is_new {
                 self.bytes += BYTES_PER_NODE;
             }
             match entry {
+                Some(entry) if is_new && data.order() == OrderedBy::User => {
+                    unplaced.push((key.clone(), entry));
+                }
                 Some(entry) => list.insert(key.clone(), entry),
                 None => drop(list.remove(key)),
             }
         }
-        if is_in_order {
-            return Ok(Some(list).filter(|list| !list.is_empty()));
+
+        for moved in placed {
+            self.steps.take(STEPS_PER_CHANGED_ENTRY)?;
+            unplaced.extend(list.get(&moved.key).map(|entry| (moved.key.clone(), entry.clone())));
         }
-        self.in_order_of(data, |this, key, _| {
-            this.steps.take(STEPS_PER_CHANGED_ENTRY)?;
-            Ok(list.get(key).cloned())
-        })
+        list.place_as_in(data, unplaced);
+        Ok(Some(list).filter(|list| !list.is_empty()))
     }
 
-    fn in_order_of<V: TreeValue>(
+    fn new_entries<V: TreeValue>(
         &mut self,
         data: EntriesRef<'_, V>,
-        part: impl Fn(&mut Self, &Key, V::Ref<'_>) -> Result<Option<V>, Stopped>,
+        part: impl Fn(&mut Self, V::Ref<'_>) -> Result<Option<V>, Stopped>,
     ) -> Result<Option<Entries<V>>, Stopped> {
         let mut list = EntriesBuilder::new(data.order(), self.seed);
         for (key, entry) in data.iter() {
             self.steps.take(4)?;
-            if let Some(entry) = part(self, key, entry)? {
+            if let Some(entry) = part(self, entry)? {
                 list.push(key.clone(), entry);
             }
         }

@@ -227,6 +227,26 @@ fn a_small_change_of_a_long_list_takes_few_steps_and_little_memory() {
 }
 
 #[test]
+fn a_new_or_moved_entry_of_a_long_list_takes_few_steps() {
+    let rights = rights(&rules(&[
+        "deny read /m:c/m:u/m:v",
+        "deny update /m:c/m:u[m:k='9']",
+        "permit * /m:c",
+    ]));
+    let entries: String = (0..3000).map(|key| format!("u[{key}]{{ v=1 }} ")).collect();
+    let before = tree(&format!("c{{ {entries} }}"));
+    let earlier = Readable::new(&rights, &before, None, &any_steps()).unwrap();
+
+    for edit in ["c{ u[new] }", "c{ u[new]@after=1500 }", "c{ u[2000]@before=3 }"] {
+        let after = apply_edit(&SCHEMA, &before, &edit_of(&SCHEMA, edit)).unwrap().tree;
+        let few = || Steps::only(2000);
+        let followed = Readable::new(&rights, &after, Some(&earlier), &few()).unwrap();
+        assert!(followed.tree == Readable::new(&rights, &after, None, &any_steps()).unwrap().tree);
+        assert_eq!(rights.check_change(&DiffBase::new(&before), &after, None, &few()), Ok(Ok(())));
+    }
+}
+
+#[test]
 fn classes_are_kept_within_their_limits() {
     let own = rules(&["permit * /m:c/m:l[m:k=$USER]"]);
     let (nacm, now) = (Nacm::from_tree(&SCHEMA, &own).unwrap(), Timestamp(1));

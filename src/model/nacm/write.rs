@@ -13,7 +13,7 @@ use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{
     ChildRef, ContainerRef, Diff, DiffBase, EntriesChange, EntriesRef, EntryChange, Key,
-    NodeChange, Text, Tree, TreeValue,
+    NodeChange, Placed, Text, Tree, TreeValue,
 };
 use std::collections::BTreeSet;
 
@@ -358,12 +358,7 @@ impl<'a> WriteCheck<'a> {
                         (None, None, _) => {}
                     }
                 }
-                let moves = placed.iter().any(|placed| old.get(&placed.key).is_some());
-                if moves {
-                    self.order(node, old, new, |entry| keys_of(schema, node, entry))
-                } else {
-                    Ok(())
-                }
+                self.order(node, [old, new], placed, |entry| keys_of(schema, node, entry))
             }
             (
                 ChildRef::LeafList(old),
@@ -374,12 +369,7 @@ impl<'a> WriteCheck<'a> {
                     old.get(key).map_or(Ok(()), |value| self.value(Access::Delete, node, value))?;
                     new.get(key).map_or(Ok(()), |value| self.value(Access::Create, node, value))?;
                 }
-                let moves = placed.iter().any(|placed| old.get(&placed.key).is_some());
-                if moves {
-                    self.order(node, old, new, |value| Selector::Value(value.into()))
-                } else {
-                    Ok(())
-                }
+                self.order(node, [old, new], placed, |value| Selector::Value(value.into()))
             }
             (_, new, _) => self.subtree(Access::Update, node, new),
         }
@@ -390,20 +380,28 @@ impl<'a> WriteCheck<'a> {
     fn order<V: TreeValue>(
         &mut self,
         list: NodeId,
-        old: EntriesRef<'_, V>,
-        new: EntriesRef<'_, V>,
+        [old, new]: [EntriesRef<'_, V>; 2],
+        placed: &[Placed],
         selector: impl Fn(V::Ref<'_>) -> Selector,
     ) -> Result<(), WriteStop> {
         if self.cursor.uniform(Access::Update, list) == Some(true) {
             return Ok(());
         }
+        let is_fixed = |this: &mut Self, entry: V::Ref<'_>| {
+            this.at(list, selector(entry), |this| Ok(!this.cursor.may(Access::Update, list)))
+        };
+
+        // All entries that the difference does not place keep their order.
+        let moved = placed.iter().filter_map(|placed| old.get(&placed.key));
+        if !any(moved, |entry| is_fixed(self, entry))? {
+            return Ok(());
+        }
+
         let mut fixed =
             |of: EntriesRef<'_, V>, other: EntriesRef<'_, V>| -> Result<Vec<Key>, WriteStop> {
                 let mut keys = Vec::new();
                 for (key, entry) in of.iter().filter(|(key, _)| other.get(key).is_some()) {
-                    if !self.at(list, selector(entry), |this| {
-                        Ok(this.cursor.may(Access::Update, list))
-                    })? {
+                    if is_fixed(self, entry)? {
                         keys.push(key.clone());
                     }
                 }

@@ -32,7 +32,7 @@ pub use container::container_ref::ContainerRef;
 pub use container::{Child, ChildRef, Container};
 pub use diff::base::DiffBase;
 pub(crate) use diff::order::kept;
-pub(crate) use diff::{ContainerExistence, EntriesChange, EntryChange, NodeChange};
+pub(crate) use diff::{ContainerExistence, EntriesChange, EntryChange, NodeChange, Placed};
 pub use diff::{Diff, diff, diff_for_deletions, diff_within, shortened_diff};
 pub(crate) use entries::InsertPosition;
 pub use entries::entries_ref::{EntriesRef, EntryRefs, TreeValue};

@@ -2,6 +2,7 @@
 
 pub(super) mod anchors;
 pub(super) mod entries_ref;
+mod partial_copy;
 #[cfg(test)]
 pub(super) mod tests;
 

@@ -225,6 +225,20 @@ impl<V> Pages<V> {
         None
     }
 
+    /// Returns the row that has so many rows before it.
+    pub(super) fn row_at(&self, mut position: usize) -> Option<&Row<V>> {
+        let mut node = self.root.as_deref()?;
+        while let BtreeBody::Inner(inner) = &node.body {
+            let mut children = inner.children.iter().map(|(_, child)| &**child);
+            node = children.next()?;
+            while position >= node.len() {
+                position -= node.len();
+                node = children.next()?;
+            }
+        }
+        node.rows().get(position)
+    }
+
     /// Returns the number of rows before the one at `steps`.
     pub(super) fn rows_before(&self, steps: &[usize]) -> usize {
         let (mut next, mut count) = (self.root.as_deref(), 0);

@@ -1,7 +1,7 @@
 //! The data that a subscriber asks for.
 
 use super::patch::Churn;
-use super::touched::{DefaultConditions, Pruning, Touched, UnknownPosition};
+use super::touched::{DefaultConditions, GraftSides, Pruning, Touched, UnknownPosition};
 use crate::limits::QUICK_SELECTION_STEPS;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::base::time::EventTime;
@@ -186,10 +186,15 @@ impl Selection {
         let Ok(part) = self.select_in(reading, |data| pruning.prune(touched, data), steps)? else {
             return Ok(None);
         };
-        match pruning.graft(touched, tree.root.as_ref(), part.root.as_ref()) {
+        let source = reading.view.running.root.as_ref();
+        let sides = GraftSides {
+            old: Some(tree.root.as_ref()),
+            part: Some(part.root.as_ref()),
+            source: Some(source),
+        };
+        match pruning.graft(touched, sides) {
             Ok(grafted) => {
-                let root =
-                    pruning.share(touched, grafted.as_ref(), reading.view.running.root.as_ref());
+                let root = pruning.share(touched, grafted.as_ref(), source);
                 Ok(Some(Tree { root, seed }))
             }
             Err(UnknownPosition) => Ok(None),

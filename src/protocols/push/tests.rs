@@ -6,12 +6,12 @@ use super::index::{ScopeIndex, ScopeKey, overlapping, scope_of};
 use super::messages::PushEncoding;
 use super::patch::edits;
 use super::selection::DataUpdate;
-use super::touched::{DefaultConditions, Pruning, Touched};
+use super::touched::{DefaultConditions, GraftSides, Pruning, Touched};
 use quorate_model::base::steps::Steps;
 use quorate_model::datastore::testing::{schema, show, show_path, tree};
 use quorate_model::request::filter::demand::Demand;
 use quorate_model::yang::path_text;
-use quorate_model::yang::tree::{KeyPath, Tree, diff_within};
+use quorate_model::yang::tree::{Container, KeyPath, Tree, diff_within};
 use std::sync::Arc;
 
 fn unlimited() -> Steps<'static> {
@@ -117,6 +117,11 @@ fn a_change_concerns_the_scopes_above_and_below_it() {
     }
 }
 
+fn sides<'a>(old: &'a Tree, part: &'a Container, source: &'a Tree) -> GraftSides<'a> {
+    let [old, part, source] = [&old.root, part, &source.root].map(|side| Some(side.as_ref()));
+    GraftSides { old, part, source }
+}
+
 #[test]
 fn pruned_data_suffice_to_update_a_result() {
     for (old, new, pruned) in [
@@ -124,8 +129,10 @@ fn pruned_data_suffice_to_update_a_result() {
         ("c{l[a]}", "c{l[a] l[b]}", "c{l[b]}"),
         ("c{x=1 l[a] l[b]}", "c{x=1 l[a]}", "c{x=1}"),
         ("c{x=1 l[a]}", "c{x=2 l[a]}", "c{x=2}"),
-        // A new order changes the whole list.
-        ("c{u[a] u[b]}", "c{u[b] u[a]}", "c{u[b] u[a]}"),
+        // New and moved entries get their places from the source.
+        ("c{u[b] u[a]}", "c{u[b] u[c] u[a]}", "c{u[c]}"),
+        ("c{u[a] u[b] u[c]}", "c{u[c]{v=1} u[a] u[b]}", "c{u[c]{v=1}}"),
+        ("c{u[a] u[b] u[c] u[d]}", "c{u[c] u[d] u[e] u[a]}", "c{u[a] u[e]}"),
     ] {
         let schema = schema();
         let DataUpdate { before, after, .. } = update(old, new);
@@ -137,12 +144,12 @@ fn pruned_data_suffice_to_update_a_result() {
             conditions: &DefaultConditions::default(),
         };
         let diff = diff_within(&before, &after, &unlimited()).unwrap();
-        let touched = Touched::from_iter(diff.roots(100));
+        let touched = Touched::from_iter(diff.roots_by_entry(100));
 
         let part = Tree { root: pruning.prune(&touched, after.root.as_ref()), seed };
         assert_eq!(show(&schema, &part), pruned);
 
-        let root = pruning.graft(&touched, before.root.as_ref(), part.root.as_ref()).unwrap();
+        let root = pruning.graft(&touched, sides(&before, &part.root, &after)).unwrap();
         assert_eq!(show(&schema, &Tree { root, seed }), new);
     }
 }
@@ -159,7 +166,7 @@ fn a_grafted_entry_takes_the_memory_of_its_source() {
         Touched::from_iter(diff_within(&before, &after, &unlimited()).unwrap().roots(100));
 
     let part = pruning.prune(&touched, after.root.as_ref());
-    let grafted = pruning.graft(&touched, before.root.as_ref(), part.as_ref()).unwrap();
+    let grafted = pruning.graft(&touched, sides(&before, &part, &after)).unwrap();
     let root = pruning.share(&touched, grafted.as_ref(), after.root.as_ref());
     let shared = Tree { root, seed: after.seed };
 

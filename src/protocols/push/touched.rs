@@ -37,7 +37,30 @@ pub(super) struct Pruning<'a> {
     pub(super) conditions: &'a DefaultConditions,
 }
 
-/// A list that is ordered by the user has a new entry, and pruned data do not show its position.
+/// The three forms of the root, a container or an entry that a graft needs.
+#[derive(Clone, Copy)]
+pub(super) struct GraftSides<'a> {
+    /// The last result.
+    pub(super) old: Option<ContainerRef<'a>>,
+    /// The selection in the pruned data.
+    pub(super) part: Option<ContainerRef<'a>>,
+    /// The configuration, which has the order of the entries.
+    pub(super) source: Option<ContainerRef<'a>>,
+}
+
+impl<'a> GraftSides<'a> {
+    /// Returns the forms of a container, or of the entry with `key`.
+    fn child(self, node: NodeId, key: Option<&Key>) -> Self {
+        let child = |parent: Option<ContainerRef<'a>>| match key {
+            Some(key) => parent?.list(node)?.get(key),
+            None => parent?.container(node),
+        };
+        Self { old: child(self.old), part: child(self.part), source: child(self.source) }
+    }
+}
+
+/// A list in the order of the user or the device has a new or moved entry that is not configured.
+/// Pruned data do not show its position.
 #[derive(Debug)]
 pub(super) struct UnknownPosition;
 
@@ -59,6 +82,13 @@ impl Touched {
     /// Returns the changes of a child. The entries of a list are children of their own.
     fn child(&self, node: NodeId) -> Option<&Self> {
         self.children.get(&(node, None))
+    }
+
+    /// Returns the changes of the entries of a list.
+    fn entries(&self, list: NodeId) -> impl Iterator<Item = (&Key, &Self)> {
+        let following = self.children.range((list, None)..);
+        let own = following.take_while(move |((node, _), _)| *node == list);
+        own.filter_map(|((_, key), touched)| Some((key.as_ref()?, touched)))
     }
 }
 
@@ -140,51 +170,75 @@ impl Pruning<'_> {
 
     fn prune_list(&self, parent: &Touched, node: NodeId, list: ListRef<'_>) -> ListEntries {
         let mut pruned = Entries::new(list.order(), self.seed);
-        for ((child, key), touched) in parent.children.range((node, None)..) {
-            if *child != node {
-                break;
-            }
-
-            if let Some(key) = key
-                && let Some((_, key, entry)) = list.locate(key)
-            {
+        for (key, touched) in parent.entries(node) {
+            if let Some((_, key, entry)) = list.locate(key) {
                 pruned.insert(key.clone(), self.prune(touched, entry));
             }
         }
         pruned
     }
 
-    /// Returns `old` with the touched subtrees of `part`.
+    /// Returns the last result with the touched subtrees of the new part.
     pub(super) fn graft(
         &self,
         touched: &Touched,
-        old: ContainerRef<'_>,
-        part: ContainerRef<'_>,
+        sides: GraftSides<'_>,
     ) -> Result<Container, UnknownPosition> {
         if touched.is_whole {
-            return Ok(part.to_owned());
+            return Ok(sides.part.map(ContainerRef::to_owned).unwrap_or_default());
         }
 
-        let mut new = old.to_owned();
-        for ((node, key), inner) in &touched.children {
-            let node = *node;
-            let is_whole = touched.child(node).is_some_and(|child| child.is_whole);
+        let mut new = sides.old.map(ContainerRef::to_owned).unwrap_or_default();
+        let mut nodes = Vec::from_iter(touched.children.keys().map(|(node, _)| *node));
+        nodes.dedup();
+        for node in nodes {
+            let inner = touched.child(node);
             let is_leaf_or_leaf_list = self.schema.type_of(node).is_some();
 
-            if is_whole || is_leaf_or_leaf_list {
-                set_or_remove(&mut new, node, part.get(node).map(ChildRef::to_owned));
-            } else if let Some(key) = key {
-                let old_entry = old.list(node).and_then(|list| list.get(key));
-                let part_entry = part.list(node).and_then(|list| list.get(key));
-                let entry = self.graft_instance(node, inner, old_entry, part_entry)?;
-                self.set_entry(&mut new, node, key, entry)?;
+            let child = if inner.is_some_and(|inner| inner.is_whole) || is_leaf_or_leaf_list {
+                sides.part.and_then(|part| part.get(node)).map(ChildRef::to_owned)
+            } else if let Some(inner) = inner {
+                self.graft_instance(node, inner, sides.child(node, None))?.map(Child::Container)
             } else {
-                let content =
-                    self.graft_instance(node, inner, old.container(node), part.container(node))?;
-                set_or_remove(&mut new, node, content.map(Child::Container));
-            }
+                let list = self.graft_list(node, touched, sides)?;
+                // A tree contains no empty list.
+                (!list.is_empty()).then_some(Child::List(list))
+            };
+            set_or_remove(&mut new, node, child);
         }
         Ok(new)
+    }
+
+    /// Grafts the touched entries of a list. The other arguments are those of its parent.
+    fn graft_list(
+        &self,
+        node: NodeId,
+        parent: &Touched,
+        sides: GraftSides<'_>,
+    ) -> Result<ListEntries, UnknownPosition> {
+        let mut list = match sides.old.and_then(|old| old.list(node)) {
+            Some(list) => list.to_owned(),
+            None => Entries::new(order(self.schema, node), self.seed),
+        };
+
+        let mut unplaced = Vec::new();
+        for (key, touched) in parent.entries(node) {
+            let sides = sides.child(node, Some(key));
+            let may_have_moved = touched.is_whole || sides.old.is_none();
+            match self.graft_instance(node, touched, sides)? {
+                None => drop(list.remove(key)),
+                Some(entry) if may_have_moved && list.order() == OrderedBy::User => {
+                    sides.source.ok_or(UnknownPosition)?;
+                    unplaced.push((key.clone(), entry));
+                }
+                Some(entry) => list.insert(key.clone(), entry),
+            }
+        }
+
+        if let Some(source) = sides.source.and_then(|source| source.list(node)) {
+            list.place_as_in(source, unplaced);
+        }
+        Ok(list)
     }
 
     /// Grafts onto a container or an entry. Returns `None` if nothing of it is selected.
@@ -192,12 +246,9 @@ impl Pruning<'_> {
         &self,
         node: NodeId,
         touched: &Touched,
-        old: Option<ContainerRef<'_>>,
-        part: Option<ContainerRef<'_>>,
+        sides @ GraftSides { old, part, .. }: GraftSides<'_>,
     ) -> Result<Option<Container>, UnknownPosition> {
-        let empty = Container::default();
-        let mut new =
-            self.graft(touched, old.unwrap_or(empty.as_ref()), part.unwrap_or(empty.as_ref()))?;
+        let mut new = self.graft(touched, sides)?;
 
         let keys = self.schema.keys(node);
         let has_content = new.iter().any(|(child, _)| !keys.contains(&child));
@@ -237,42 +288,17 @@ impl Pruning<'_> {
                     shared.set(*node, Child::Container(self.share(inner, own, other)));
                 }
                 (Some(ChildRef::List(own)), Some(ChildRef::List(other)), Some(key)) => {
-                    if let Some((own, other)) = own.get(key).zip(other.get(key)) {
-                        let entry = self.share(inner, own, other);
-                        // The entry exists, so its position is known.
-                        self.set_entry(&mut shared, *node, key, Some(entry)).ok();
+                    if let Some((own, other)) = own.get(key).zip(other.get(key))
+                        && let Some(Child::List(mut list)) = shared.remove(*node)
+                    {
+                        list.insert(key.clone(), self.share(inner, own, other));
+                        set_list(&mut shared, *node, list);
                     }
                 }
                 _ => {}
             }
         }
         shared
-    }
-
-    /// Sets or removes an entry of the list `node`.
-    fn set_entry(
-        &self,
-        parent: &mut Container,
-        node: NodeId,
-        key: &Key,
-        entry: Option<Container>,
-    ) -> Result<(), UnknownPosition> {
-        let mut list = match parent.list(node) {
-            Some(list) => list.to_owned(),
-            None => Entries::new(order(self.schema, node), self.seed),
-        };
-
-        if let Some(entry) = entry {
-            if list.order() == OrderedBy::User && list.get(key).is_none() {
-                return Err(UnknownPosition);
-            }
-            list.insert(key.clone(), entry);
-        } else {
-            list.remove(key);
-        }
-
-        set_list(parent, node, list);
-        Ok(())
     }
 }
 

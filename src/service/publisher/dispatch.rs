@@ -271,7 +271,7 @@ fn changed_in(
 ) -> Result<Vec<KeyPath>, Stopped> {
     let old = Tree { root: old.to_owned(), ..Tree::default() };
     let new = Tree { root: new.to_owned(), ..Tree::default() };
-    Ok(diff_within(&old, &new, steps)?.roots(PUSH_ROOTS_MAX))
+    Ok(diff_within(&old, &new, steps)?.roots_by_entry(PUSH_ROOTS_MAX))
 }
 
 /// Returns at least the subtrees in which old and new state differ.

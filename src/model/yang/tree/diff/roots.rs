@@ -3,6 +3,7 @@
 use super::{ContainerExistence, Diff, EntriesChange, EntryChange, NodeChange};
 use crate::yang::schema::OrderedBy;
 use crate::yang::tree::{Key, KeyPath};
+use std::collections::BTreeMap;
 
 /// The part of a diff that belongs to a path.
 enum DiffPart<'a> {
@@ -12,6 +13,13 @@ enum DiffPart<'a> {
     Inner(&'a Diff),
 }
 
+/// The root of an insert or a move in a user-ordered list.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum RootOfMove {
+    List,
+    Entry,
+}
+
 impl Diff {
     /// Returns the roots of the changed subtrees: changed leafs, and created or removed containers
     /// and entries. An insert or a move in a user-ordered list changes the whole list.
@@ -19,6 +27,16 @@ impl Diff {
     /// Returns at most `limit` roots (but at least one), in ascending order. If there are more,
     /// their parents are returned instead.
     pub fn roots(&self, limit: usize) -> Vec<KeyPath> {
+        self.roots_with(RootOfMove::List, limit)
+    }
+
+    /// Returns the roots like `roots`, but an insert or a move changes only its entry. All other
+    /// entries keep their order among each other.
+    pub fn roots_by_entry(&self, limit: usize) -> Vec<KeyPath> {
+        self.roots_with(RootOfMove::Entry, limit)
+    }
+
+    fn roots_with(&self, moves: RootOfMove, limit: usize) -> Vec<KeyPath> {
         if self.is_empty() {
             return Vec::new();
         }
@@ -29,7 +47,7 @@ impl Diff {
             let mut room = limit.saturating_sub(roots.len() + parts.len());
             let mut next = Vec::new();
             for (path, part) in parts {
-                match open(&path, &part, room + 1) {
+                match open(&path, &part, moves, room + 1) {
                     Some(opened) => {
                         room = (room + 1).saturating_sub(opened.len());
                         next.extend(opened);
@@ -49,6 +67,7 @@ impl Diff {
 fn open<'a>(
     path: &KeyPath,
     part: &DiffPart<'a>,
+    moves: RootOfMove,
     room: usize,
 ) -> Option<Vec<(KeyPath, DiffPart<'a>)>> {
     match part {
@@ -60,8 +79,10 @@ fn open<'a>(
                 ContainerExistence::Kept => open_inner(path, inner, room),
                 ContainerExistence::Created | ContainerExistence::Removed => None,
             },
-            NodeChange::List(change) => open_entries(path, change, room, DiffPart::Inner),
-            NodeChange::LeafList(change) => open_entries(path, change, room, |_| DiffPart::Root),
+            NodeChange::List(change) => open_entries(path, change, moves, room, DiffPart::Inner),
+            NodeChange::LeafList(change) => {
+                open_entries(path, change, moves, room, |_| DiffPart::Root)
+            }
         },
     }
 }
@@ -80,6 +101,7 @@ fn open_inner<'a>(
 fn open_entries<'a, V: Clone, D>(
     path: &KeyPath,
     change: &'a EntriesChange<V, D>,
+    moves: RootOfMove,
     room: usize,
     changed: impl Fn(&'a D) -> DiffPart<'a>,
 ) -> Option<Vec<(KeyPath, DiffPart<'a>)>> {
@@ -90,14 +112,24 @@ fn open_entries<'a, V: Clone, D>(
             })
         }
         EntriesChange::Removed(None) => None,
-        EntriesChange::Changed { entries, placed } => (placed.is_empty() && entries.len() <= room)
-            .then(|| {
-                let part = |entry: &'a EntryChange<V, D>| match entry {
-                    EntryChange::Changed(inner) => changed(inner),
-                    EntryChange::Created(_) | EntryChange::Removed(_) => DiffPart::Root,
-                };
-                entries.iter().map(|(key, entry)| (entry_path(path, key), part(entry))).collect()
-            }),
+        EntriesChange::Changed { entries, placed } => {
+            if entries.len().max(placed.len()) > room
+                || moves == RootOfMove::List && !placed.is_empty()
+            {
+                return None;
+            }
+
+            let part = |entry: &'a EntryChange<V, D>| match entry {
+                EntryChange::Changed(inner) => changed(inner),
+                EntryChange::Created(_) | EntryChange::Removed(_) => DiffPart::Root,
+            };
+            let mut parts =
+                BTreeMap::from_iter(entries.iter().map(|(key, entry)| (key, part(entry))));
+            parts.extend(placed.iter().map(|placed| (&placed.key, DiffPart::Root)));
+            (parts.len() <= room).then(|| {
+                parts.into_iter().map(|(key, part)| (entry_path(path, key), part)).collect()
+            })
+        }
     }
 }
 

@@ -382,7 +382,8 @@ impl Evaluation {
                     _ => before.clone(),
                 };
                 // The models may have changed since then.
-                if let Err(error) = check_values(schema, restored.root.as_ref(), steps)? {
+                let valid = Some(before.root.as_ref());
+                if let Err(error) = check_values(schema, restored.root.as_ref(), valid, steps)? {
                     return Ok(Err(errors::from_data_errors(vec![error])));
                 }
                 (restored, Some(Footprint::everything()))

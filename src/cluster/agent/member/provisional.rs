@@ -134,7 +134,7 @@ impl MemberRole {
         // The YANG modules may have changed since.
         let read = |bytes: Vec<u8>| {
             let tree = decode_tree(&bytes, &ctx.schema, ctx.state.running.shared.seed)?;
-            match check_values(&ctx.schema, tree.root.as_ref(), &Steps::only(u64::MAX)) {
+            match check_values(&ctx.schema, tree.root.as_ref(), None, &Steps::only(u64::MAX)) {
                 Ok(Err(error)) => {
                     Err(ctx.first_error_text(&errors::from_data_errors(vec![error]), &[]))
                 }

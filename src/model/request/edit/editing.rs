@@ -165,7 +165,8 @@ pub fn updated(
 /// # Errors
 /// The earlier content does not fit the models any more.
 pub fn edit_back(schema: &Schema, running: &Tree, earlier: Tree) -> Result<Edit, RequestError> {
-    check_values(schema, earlier.root.as_ref(), &Steps::only(u64::MAX)).unwrap_or(Ok(()))?;
+    let valid = Some(running.root.as_ref());
+    check_values(schema, earlier.root.as_ref(), valid, &Steps::only(u64::MAX)).unwrap_or(Ok(()))?;
     let earlier = if has_rules(schema, &earlier) {
         earlier
     } else {

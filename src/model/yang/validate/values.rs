@@ -4,17 +4,18 @@
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::schema::{NodeId, Schema, Type};
-use crate::yang::tree::{ChildRef, ContainerRef, Text};
+use crate::yang::tree::{ChildRef, Container, ContainerRef, Text};
 use crate::yang::types::ModuleNames;
 
 /// The steps for one value. Patterns take the longest.
 const STEPS_PER_VALUE: usize = 16;
 
 /// Returns an error if a value, a key or the order of a list does not have the form that the schema
-/// gives it. The recursion is not deeper than the schema.
+/// gives it. Data that `valid` has too are skipped. The recursion is not deeper than the schema.
 pub fn check_values(
     schema: &Schema,
     container: ContainerRef<'_>,
+    valid: Option<ContainerRef<'_>>,
     steps: &Steps<'_>,
 ) -> Result<Result<(), DataError>, Stopped> {
     for (id, child) in container.iter() {
@@ -30,16 +31,20 @@ pub fn check_values(
         };
         let order = node.elements().map(|elements| elements.order);
         let fits = match child {
-            ChildRef::Leaf(value) => is_canonical(value),
+            ChildRef::Leaf(value) => {
+                valid.and_then(|valid| valid.leaf(id)) == Some(value) || is_canonical(value)
+            }
             ChildRef::Container(inner) => {
-                if let Err(error) = check_values(schema, inner, steps)? {
+                let valid = valid.and_then(|valid| valid.container(id));
+                if let Err(error) = check_values(schema, inner, valid, steps)? {
                     return Ok(Err(error));
                 }
                 true
             }
             ChildRef::List(entries) => {
-                for (key, entry) in entries.iter() {
-                    if let Err(error) = check_values(schema, entry, steps)? {
+                let valid = valid.and_then(|valid| valid.list(id));
+                for (key, valid, entry) in entries.not_shared_with(valid, Container::same, steps)? {
+                    if let Err(error) = check_values(schema, entry, valid, steps)? {
                         return Ok(Err(error));
                     }
                     let values = key_values(schema, id, entry);
@@ -50,11 +55,14 @@ pub fn check_values(
                 order == Some(entries.order())
             }
             ChildRef::LeafList(entries) => {
-                steps.take_count(entries.len().saturating_mul(STEPS_PER_VALUE))?;
+                let valid = valid.and_then(|valid| valid.leaf_list(id));
+                for (key, _, value) in entries.not_shared_with(valid, Text::eq, steps)? {
+                    steps.take_count(STEPS_PER_VALUE)?;
+                    if !is_canonical(value) || schema.leaf_list_key(id, value) != *key {
+                        return Ok(Err(mismatch_error(schema, id)));
+                    }
+                }
                 order == Some(entries.order())
-                    && entries.iter().all(|(key, value)| {
-                        is_canonical(value) && schema.leaf_list_key(id, value) == *key
-                    })
             }
             ChildRef::Any(_) => true,
         };
@@ -110,7 +118,7 @@ mod tests {
         let edit = crate::document::read_document(text.as_bytes(), &earlier).unwrap();
         let tree: Tree = crate::datastore::apply::tree_of(&earlier, Seed(1), &edit).unwrap();
         let now = schema(&NODES.replacen(before, after, 1));
-        Ok(check_values(&now, tree.root.as_ref(), &Steps::only(steps))?.is_ok())
+        Ok(check_values(&now, tree.root.as_ref(), None, &Steps::only(steps))?.is_ok())
     }
 
     #[test]
@@ -126,6 +134,25 @@ mod tests {
             ("type uint8; type string;", "type boolean; type uint8 { range 8..9; }", false),
         ] {
             assert_eq!(check(before, after, u64::MAX), Ok(fits), "{after}");
+        }
+    }
+
+    #[test]
+    fn only_the_differences_from_valid_data_are_checked() {
+        let earlier = schema(NODES);
+        let entry =
+            |key| format!("<l xmlns='urn:t'>{key}</l><e xmlns='urn:t'><k>{key}</k><v>1</v></e>");
+        let text: String = (0..2000).map(entry).collect();
+        let edit = |text: &str| crate::document::read_fragment(text, &earlier).unwrap();
+        let valid = crate::datastore::apply::tree_of(&earlier, Seed(1), &edit(&text)).unwrap();
+
+        let now = schema(&NODES.replacen("leaf v { type string; }", "leaf v { type uint8; }", 1));
+        for (value, fits) in [("2", true), ("two", false)] {
+            let change = edit(&format!("<e xmlns='urn:t'><k>7</k><v>{value}</v></e>"));
+            let tree = crate::datastore::apply::apply_edit(&earlier, &valid, &change).unwrap().tree;
+            let valid = Some(valid.root.as_ref());
+            let checked = check_values(&now, tree.root.as_ref(), valid, &Steps::only(1000));
+            assert_eq!(checked.map(|result| result.is_ok()), Ok(fits));
         }
     }
 

@@ -151,6 +151,21 @@ impl<'a, V: TreeValue> EntriesRef<'a, V> {
         self.as_unpacked().is_some_and(|entries| entries.is_pinned)
     }
 
+    /// Returns at least the entries that `other` lacks or has with other content, each with its key and
+    /// its form there. Entries that pass the quick check `is_same` may be left out.
+    pub(crate) fn not_shared_with(
+        self,
+        other: Option<Self>,
+        is_same: impl Fn(&V, &V) -> bool,
+        steps: &Steps<'_>,
+    ) -> Result<UnsharedRows<'a, V>, Stopped> {
+        let Some(other) = other.filter(|other| other.order() == self.order()) else {
+            return Ok(Box::new(self.iter().map(|(key, own)| (key, None, own))));
+        };
+        let (rows, _) = other.difference(self, is_same, steps)?;
+        Ok(Box::new(rows.filter_map(|(key, other, own)| Some((key, other, own?)))))
+    }
+
     /// Returns the differences from `new`, as `Entries::difference` does.
     pub(in crate::yang::tree) fn difference(
         self,
@@ -178,6 +193,11 @@ impl<'a, V: TreeValue> EntriesRef<'a, V> {
         Ok((Box::new(Vec::from_iter(originals).into_iter()), difference.placed))
     }
 }
+
+type UnsharedRows<'a, V> = Box<
+    dyn Iterator<Item = (&'a Key, Option<<V as TreeValue>::Ref<'a>>, <V as TreeValue>::Ref<'a>)>
+        + 'a,
+>;
 
 type DifferingRows<'a, V> = Box<dyn ExactSizeIterator<Item = RefsOfBoth<'a, V>> + 'a>;
 

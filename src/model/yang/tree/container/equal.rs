@@ -1,6 +1,6 @@
 //! Compares the content of trees and containers.
 
-use crate::yang::tree::{ChildRef, Container, ContainerRef, Tree};
+use crate::yang::tree::{ChildRef, Container, ContainerRef, EntriesRef, Tree, TreeValue};
 
 impl PartialEq for Tree {
     /// Compares the content, and the order of the entries that the user orders. The seed does not
@@ -59,21 +59,15 @@ fn equal_but_for_inner<'a>(
                 true
             }
             (ChildRef::LeafList(items), ChildRef::LeafList(others)) => {
-                items.known_equal(others)
-                    || items.order() == others.order() && items.iter().eq(others.iter())
+                equal_entries(items, others, &mut |item, other| item == other)
             }
             (ChildRef::List(list), ChildRef::List(other)) => {
-                list.known_equal(other)
-                    || list.order() == other.order()
-                        && list.len() == other.len()
-                        && list.iter().zip(other.iter()).all(
-                            |((key, entry), (other_key, other_entry))| {
-                                if !entry.known_equal(other_entry) {
-                                    pending.push((entry, other_entry));
-                                }
-                                key == other_key
-                            },
-                        )
+                equal_entries(list, other, &mut |entry, other| {
+                    if !entry.known_equal(other) {
+                        pending.push((entry, other));
+                    }
+                    true
+                })
             }
             (_, _) => false,
         };
@@ -82,4 +76,28 @@ fn equal_but_for_inner<'a>(
         }
     }
     others.next().is_none()
+}
+
+/// Returns whether two lists have the same keys in the same order, and their entries pass `is_equal`.
+fn equal_entries<'a, V: TreeValue>(
+    a: EntriesRef<'a, V>,
+    b: EntriesRef<'a, V>,
+    is_equal: &mut dyn FnMut(V::Ref<'a>, V::Ref<'a>) -> bool,
+) -> bool {
+    if a.known_equal(b) {
+        return true;
+    }
+    if a.order() != b.order() {
+        return false;
+    }
+
+    // With one seed, equal lists have pages of the same shape, and shared pages are skipped.
+    let root = |entries: EntriesRef<'a, V>| entries.as_unpacked()?.pages().root.as_ref();
+    match root(a).zip(root(b)).filter(|_| a.seed() == b.seed()) {
+        Some((a, b)) => a.equals(b, &mut |a, b| is_equal(a.borrowed(), b.borrowed())),
+        None => {
+            a.len() == b.len()
+                && a.iter().zip(b.iter()).all(|(a, b)| a.0 == b.0 && is_equal(a.1, b.1))
+        }
+    }
 }

@@ -167,6 +167,21 @@ impl<V> BtreeNode<V> {
             None => {}
         }
     }
+
+    /// Returns whether two nodes have the same keys in the same places, and the values that they
+    /// do not share pass `is_equal`. The recursion has at most `LEVELS_MAX` levels.
+    pub(super) fn equals<'a>(
+        self: &'a Arc<Self>,
+        other: &'a Arc<Self>,
+        is_equal: &mut dyn FnMut(&'a V, &'a V) -> bool,
+    ) -> bool {
+        let mut rows = self.rows().iter().zip(other.rows());
+        let mut children = self.children().iter().zip(other.children());
+        self.known_equal(other)
+            || (self.level(), self.len()) == (other.level(), other.len())
+                && rows.all(|(own, other)| own.0 == other.0 && is_equal(&own.1, &other.1))
+                && children.all(|((_, own), (_, other))| own.equals(other, is_equal))
+    }
 }
 
 impl<V> Pages<V> {

@@ -19,7 +19,7 @@ pub(super) fn header(plan: &Plan) -> String {
     emit!(code, "#include <quorate.h>\n#include <stdbool.h>\n#include <stdint.h>\n");
     emit!(code, "#ifdef __cplusplus\nextern \"C\" {{\n#endif");
 
-    plan.enumerations.iter().for_each(|it| enumeration(&mut code, &plan.name, it));
+    plan.enumerations.iter().for_each(|values| enumeration(&mut code, &plan.name, values));
     plan.records.iter().for_each(|it| record(&mut code, &plan.name, it));
     plan.places.iter().for_each(|it| PlaceFunctions::new(&plan.name, it).declare(&mut code));
 

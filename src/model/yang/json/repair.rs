@@ -9,7 +9,7 @@ use crate::yang::types::is_yang_character;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-/// The bytes of the escape `\uXXXX`.
+/// The bytes of an escape such as `\u001b`.
 const UNICODE_ESCAPE_BYTES: usize = 6;
 
 /// Returns the repaired form of a value that the type of `node` has refused with `error`.

@@ -259,7 +259,7 @@ impl<'s> StatementIndex<'s> {
             .nth(1)
             .into_iter()
             .flat_map(|it| self.with(&it.argument))
-            .filter(|it| matches!(&*it.keyword, "uses" | "augment"))
+            .filter(|statement| matches!(&*statement.keyword, "uses" | "augment"))
             .filter(|outer| self.module_of(outer, "") == self.module_of(node, ""));
         found.extend(bringing.flat_map(|it| self.children(it)).filter(|it| it.keyword == "when"));
         while let Some(statement) = open.pop().filter(|_| found.len() < DETAILS_MAX) {
@@ -271,7 +271,7 @@ impl<'s> StatementIndex<'s> {
             open.extend(inner());
             open.extend(
                 self.with(local_name(&statement.argument))
-                    .filter(|it| statement.keyword == "type" && it.keyword == "typedef")
+                    .filter(|inner| statement.keyword == "type" && inner.keyword == "typedef")
                     .filter(|typedef| {
                         self.module_of(typedef, "")
                             == self.module_of(statement, &statement.argument)

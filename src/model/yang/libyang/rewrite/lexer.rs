@@ -105,7 +105,7 @@ fn word(text: &str) -> usize {
     };
     let plain = text
         .bytes()
-        .take_while(|it| it.is_ascii_alphanumeric() || matches!(it, b'-' | b':'))
+        .take_while(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b':'))
         .count();
     let rest = text.get(plain..).unwrap_or_default().char_indices();
     rest.map(|(at, c)| (plain + at, c)).find(ends).map_or(text.len(), |(at, _)| at)

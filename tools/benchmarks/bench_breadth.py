@@ -8,7 +8,7 @@ import time
 
 from bench_breadth_data import access_rules, configuration
 from bench_breadth_device import ADMINISTRATOR, OPERATOR, Clients, Device
-from bench_breadth_jobs import Job, Jobs, Way
+from bench_breadth_jobs import Job, Jobs
 from bench_netconf import Session
 from bench_rows import Failed, Rows
 
@@ -66,10 +66,8 @@ class BreadthBench(Rows):
 
     def compare(self, entries: int, name: str, job: Job) -> None:
         plain_ms = None
-        for interface, way in job.ways.items():
+        for interface, cost_ms in self.costs_ms(job).items():
             title = f"{name}, {interface}"
-            cost_ms = self.cost_ms(job, way)
-
             budgets = []
             if plain_ms is None:
                 plain_ms = cost_ms
@@ -81,15 +79,17 @@ class BreadthBench(Rows):
             self.shortest.setdefault(title, cost_ms)
             self.row(entries, title, cost_ms, "ms", min(budgets, default=None))
 
-    def cost_ms(self, job: Job, way: Way) -> float:
-        """Returns the lower quartile. After a pause, cold caches can double a short time."""
-        times = []
+    def costs_ms(self, job: Job) -> dict[str, float]:
+        """Returns the lower quartile for each way. After a pause, cold caches can double a short
+        time. The ways take turns, because the speed of a shared machine drifts."""
+        times: dict[str, list[float]] = {interface: [] for interface in job.ways}
         for _ in range(SMALL_REPS if job.is_small else LARGE_REPS):
-            job.prepare()
-            before = self.at_rest_ms()
-            way()
-            times.append(self.at_rest_ms() - before)
-        return sorted(times)[len(times) // 4]
+            for interface, way in job.ways.items():
+                job.prepare()
+                before = self.at_rest_ms()
+                way()
+                times[interface].append(self.at_rest_ms() - before)
+        return {interface: sorted(own)[len(own) // 4] for interface, own in times.items()}
 
     def at_rest_ms(self) -> float:
         """Waits for the work that follows a reply, and returns the processor time so far."""

@@ -5,6 +5,7 @@ import contextlib
 import http.client
 import json
 import pathlib
+import resource
 import secrets
 import shlex
 import socket
@@ -15,10 +16,10 @@ from collections.abc import Callable
 
 from bench_bodies import json_of
 from bench_breadth_data import MODULE, Json
+from bench_grpc import GrpcConnection
 from bench_members import ROOT, Node, Nodes, ssh_command
 from bench_netconf import Session
 from bench_rows import TASK_TIMEOUT_S, Failed, free_port
-from bench_subscribers import message
 
 ADMINISTRATOR, OPERATOR = "administrator", "operator"
 # The kind of clock that counts all threads of a process (linux/posix-timers.h).
@@ -50,6 +51,13 @@ class Device(Nodes):
         super().__init__(program, directory)
         directory.mkdir()
         self.size = size
+        # The processor time of the applications in C that have ended.
+        self.applications_ms = 0.0
+        self.application = directory / "first-content"
+        library = ROOT / "tools/clients/c"
+        sources = [library / "quorate.c", ROOT / "tools/benchmarks/bench_first_content.c"]
+        subprocess.run(["cc", "-O2", "-I", library, *sources, "-o", self.application], check=True)
+
         self.key, self.password = directory / "key", secrets.token_hex()
         subprocess.run(["ssh-keygen", "-qted25519", "-N", "", "-f", self.key], check=True)
 
@@ -83,9 +91,21 @@ class Device(Nodes):
             member.stop()
 
     def processor_ms(self) -> float:
-        """Returns the processor time of all agents so far."""
+        """Returns the processor time of all agents and applications so far."""
         clocks = (~member.process.pid << 3 | CPUCLOCK_SCHED for member in self.members)
-        return 1000 * sum(map(time.clock_gettime, clocks))
+        return 1000 * sum(map(time.clock_gettime, clocks)) + self.applications_ms
+
+    def first_content(self, member: Member, path: str, form: str) -> None:
+        """Runs an application until its hook has got all data at a path."""
+        before = resource.getrusage(resource.RUSAGE_CHILDREN)
+        command = [self.application, member.applications, path, form]
+        received = subprocess.check_output(command, timeout=TASK_TIMEOUT_S)
+        after = resource.getrusage(resource.RUSAGE_CHILDREN)
+
+        if not int(received):
+            raise Failed(f"the hook has got nothing of {path}")
+        seconds = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+        self.applications_ms += 1000 * seconds
 
 
 class Clients:
@@ -94,7 +114,7 @@ class Clients:
     def __init__(
         self, device: Device, member: Member, user: str, running: contextlib.ExitStack
     ) -> None:
-        self.member, self.user, self.running = member, user, running
+        self.device, self.member, self.user, self.running = device, member, user, running
         *options, _subsystem, host, _netconf = shlex.split(ssh_command(member.ssh_port, device.key))
         self.ssh = [*options, f"{user}@{host}"]
         self.netconf = self.session()
@@ -105,6 +125,13 @@ class Clients:
         context = ssl.create_default_context(cafile=self.certificate)
         self.https = http.client.HTTPSConnection("127.0.0.1", member.http_port, context=context)
         running.callback(self.https.close)
+        self.grpc = self.open_grpc()
+
+    def open_grpc(self) -> GrpcConnection:
+        context = ssl.create_default_context(cafile=self.certificate)
+        connection = GrpcConnection(self.member.http_port, context, self.login)
+        self.running.callback(connection.close)
+        return connection
 
     def connect(self, command: list[str]) -> socket.socket:
         own, other = socket.socketpair()
@@ -156,13 +183,12 @@ class Clients:
         return reply
 
     def gnmi(self, method: str, request: bytes, expected: str = "") -> None:
-        headers = [f"authorization: {self.login}", "content-type: application/grpc"]
-        command = ["curl", "-sS", "--noproxy", "*", "--http2", "--cacert", str(self.certificate)]
-        command += [f"-H{header}" for header in headers] + ["-D", "-", "--data-binary", "@-"]
-        command.append(f"https://127.0.0.1:{self.member.http_port}/gnmi.gNMI/{method}")
-
-        output = subprocess.check_output(command, input=message(request), timeout=TASK_TIMEOUT_S)
-        check("grpc-status: 0", output)
+        try:
+            output = self.grpc.call(f"/gnmi.gNMI/{method}", request)
+        except (ConnectionError, ssl.SSLEOFError):
+            # The agent closes a connection that has been idle.
+            self.grpc = self.open_grpc()
+            output = self.grpc.call(f"/gnmi.gNMI/{method}", request)
         check(expected, output)
 
     def command(self, *words: str | pathlib.Path) -> None:

@@ -84,6 +84,7 @@ class Jobs:
         if self.clients.user == ADMINISTRATOR:
             yield self.roll_back()
             yield from self.files()
+            yield from map(self.first_content, SHAPES)
 
     def number(self) -> int:
         """Returns the number of an entry that no access rule protects."""
@@ -271,6 +272,9 @@ class Jobs:
             yield Job("routes: push a leaf", True, {"application": lambda: push(self.number())})
             yield Job("routes: read one, with state", True, {"RESTCONF": read})
             yield Job("routes: read a page, with state", True, page)
+            with_fields = f"{routes.uri()}?limit=10&fields=packets"
+            fields: dict[str, Way] = {"RESTCONF": lambda: self.clients.restconf("GET", with_fields)}
+            yield Job("routes: read a field of a page, with state", True, fields)
 
     def first_read(self) -> Job:
         """New rules end what the agent has kept for a user, as some idle minutes do."""
@@ -280,8 +284,7 @@ class Jobs:
             target = "<target><running/></target>"
             self.root.request(f"<edit-config>{target}<config>{rules}</config></edit-config>")
 
-        read = {"NETCONF": self.read_entry(ROUTES).ways["NETCONF"]}
-        return Job("routes: the first read of one", True, read, change_rules)
+        return Job("routes: the first read of one", True, self.read_entry(ROUTES).ways, change_rules)
 
     def roll_back(self) -> Job:
         ways: dict[str, Way] = {"CLI": lambda: self.configure("rollback 1")}
@@ -299,10 +302,24 @@ class Jobs:
             exports[form] = functools.partial(clients.command, "export", file)
         yield Job("export", False, exports)
 
+        # Most of this time is compression, so there is no plain way to compare it with.
+        archive = clients.member.directory / "support.tar.gz"
+        collect = functools.partial(clients.command, "support", "--with-configuration", archive)
+        yield Job("support", False, {"command": collect}, lambda: archive.unlink(missing_ok=True))
+
         imports: dict[str, Way] = {
             form: functools.partial(clients.command, "import", file) for form, file in files.items()
         }
         yield Job("import", False, imports, self.change_leaf(ROUTES).ways["NETCONF"])
+
+    def first_content(self, shape: Shape) -> Job:
+        device, member = self.clients.device, self.clients.member
+        path = shape.parent.child((shape.name,)).xpath()
+        ways: dict[str, Way] = {
+            form: functools.partial(device.first_content, member, path, form)
+            for form in ("entries", "items", "whole")
+        }
+        return Job(f"{shape.title}: the first content for a hook in C", False, ways)
 
     def configure(self, commands: str) -> None:
         self.clients.cli(f"configure\n{commands}\ncommit and-quit", "Committed")

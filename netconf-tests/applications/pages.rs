@@ -109,6 +109,34 @@ fn a_page_costs_only_its_entries_and_has_the_order_of_the_provider() {
 }
 
 #[test]
+fn the_pages_of_a_configured_list_have_their_pushed_state() {
+    let agent = agent();
+    let ports = device::xml("ports{port{name=a} port{name=c} port{name=d} port{name=e speed=1}}");
+    agent.session().edit("running", &ports).ok();
+    let mut pusher = Socket::attach(&agent, "pusher", json!({ "states": [PORT] }));
+    let state = ["a", "b", "c", "e", "f"].map(|name| json!({ "name": name, "up": true }));
+    push(&mut pusher, json!([{ "path": PORT, "value": state }])).unwrap();
+    let rules = "deny read /a:ports/a:port[a:name='c']; deny read /a:ports/a:port/a:speed";
+    set_rules(&mut People::at(&agent), rules);
+
+    for (client, count) in [(Client::at(&agent), 6), (Client::at(&agent).user("ann"), 5)] {
+        for store in ["data", "ds/ietf-datastores:operational"] {
+            let read = |query: &str| client.get(&format!("/restconf/{store}{PORT}?{query}"));
+            for form in ["content=all", "fields=name;up", "content=nonconfig"] {
+                let all = read(form).json()["box:port"].as_array().unwrap().clone();
+                assert!(all.len() == count || form == "content=nonconfig", "{all:?}");
+
+                for (offset, expected) in (0..).step_by(2).zip(all.chunks(2)) {
+                    let page = read(&format!("{form}&limit=2&offset={offset}"));
+                    assert_eq!(page.json()["box:port"], json!(expected), "{store} {form}");
+                    assert_eq!(page.header("quorate-count"), Some(&*all.len().to_string()));
+                }
+            }
+        }
+    }
+}
+
+#[test]
 fn a_link_names_no_hidden_entry_and_promises_none() {
     let agent = agent();
     let reads = sensors(&agent, 2500);

@@ -12,6 +12,7 @@ use crate::limits::{PROVIDER_CHUNK_ENTRIES_MAX, PROVIDER_CHUNKS_MAX};
 use quorate_model::nacm::rights::Rights;
 use quorate_model::request::filter::demand::{Demand, KeyValues};
 use quorate_model::state::operational::device::DeviceReport;
+use quorate_model::state::operational::page_window::PageWindow;
 use quorate_model::yang::build::rooted;
 use quorate_model::yang::path::{InstancePath, Selector};
 use quorate_model::yang::schema::{NodeId, Schema};
@@ -23,14 +24,15 @@ use std::sync::atomic::Ordering;
 /// The bytes of JSON that are parsed while one entry is added to a page, roughly.
 const BYTES_PER_ENTRY: usize = 64;
 
-/// The parts of lists that are enough for a reader. Only ordered providers make use of them, so
-/// the reader may still get whole lists.
+/// The parts of lists that are enough for a reader. The reader may still get whole lists.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RequestedPages {
     /// The node that the read selects, and its page unless all of it is wanted.
     pub(crate) target: Option<(NodeId, Option<PageRequest>)>,
     /// The number of entries of each other list.
     pub(crate) sublist_limit: Option<usize>,
+    /// The page of a configured list. The entries outside it need no state.
+    pub(crate) window: Option<PageWindow>,
 }
 
 /// A page of a list. Its numbers count only the entries that the user may read.

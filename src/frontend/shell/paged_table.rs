@@ -182,7 +182,7 @@ impl ShellSession<'_> {
 
         let request = PageRequest { after: table.after.take(), offset: 0, limit: PAGE_ENTRIES };
         let pages =
-            RequestedPages { target: Some((table.node, Some(request))), sublist_limit: None };
+            RequestedPages { target: Some((table.node, Some(request))), ..Default::default() };
         let options = ReadOptions { pages, ..ReadOptions::default() };
         let session = self.session;
         let read = Box::pin(session.read(table.read.clone(), options));

@@ -9,9 +9,10 @@ use crate::yang::schema::{NodeId, OrderedBy, Schema};
 use crate::yang::tree::container::ContainerBuilder;
 use crate::yang::tree::{
     Child, ChildRef, Container, ContainerExistence, ContainerRef, Diff, Entries, EntriesBuilder,
-    EntriesChange, EntriesRef, EntryChange, KeyPath, NodeChange, Seed, Text, Tree, TreeValue,
+    EntriesChange, EntriesRef, EntryChange, Key, KeyPath, NodeChange, Seed, Text, Tree, TreeValue,
     diff_within,
 };
+use std::collections::BTreeSet;
 
 /// The memory of a container or list entry without its values, roughly.
 const BYTES_PER_NODE: usize = 56;
@@ -69,7 +70,7 @@ impl Readable {
     ) -> Result<Self, Stopped> {
         let (schema, seed, cursor) = (&*rights.schema, source.seed, RuleCursor::top(rights));
         let bytes = earlier.map_or(0, |earlier| earlier.bytes);
-        let mut pruner = Pruner { schema, seed, cursor, steps, bytes };
+        let mut pruner = Pruner { schema, seed, cursor, steps, bytes, needed: None };
         let root = match earlier {
             Some(earlier) if earlier.source.root.same(&source.root) => return Ok(earlier.clone()),
             Some(earlier) => {
@@ -101,6 +102,32 @@ impl Readable {
     }
 }
 
+/// The instances of a schema node that a read needs.
+#[derive(Clone, Copy)]
+pub(crate) enum Needed<'a> {
+    Nothing,
+    /// The list entries with these keys, as far as their children are needed.
+    Entries(&'a BTreeSet<Key>),
+    /// All instances, as far as their children are needed.
+    Parts,
+    All,
+}
+
+/// Returns at least the needed data among the readable ones.
+///
+/// # Errors
+/// `steps` are used up.
+pub(crate) fn readable_part<'a>(
+    rights: &'a Rights,
+    source: &Tree,
+    needed: &'a dyn Fn(NodeId) -> Needed<'a>,
+    steps: &'a Steps<'a>,
+) -> Result<Tree, Stopped> {
+    let (schema, seed, cursor) = (&*rights.schema, source.seed, RuleCursor::top(rights));
+    let mut pruner = Pruner { schema, seed, cursor, steps, bytes: 0, needed: Some(needed) };
+    Ok(Tree { root: pruner.new_content(source.root.as_ref())?, seed })
+}
+
 /// The readable part of an earlier version of some data, if there was any, and the changes since.
 type Since<'a, V, D> = Option<(Option<V>, &'a D)>;
 
@@ -111,6 +138,8 @@ struct Pruner<'a> {
     cursor: RuleCursor<'a>,
     steps: &'a Steps<'a>,
     bytes: usize,
+    /// `None` where all data are needed.
+    needed: Option<&'a dyn Fn(NodeId) -> Needed<'a>>,
 }
 
 impl Pruner<'_> {
@@ -145,11 +174,41 @@ impl Pruner<'_> {
                     self.bytes += text.len();
                     content.put_leaf(node, text);
                 }
-            } else if let Some(child) = self.child(node, child, None)? {
+            } else if let Some(child) = self.needed_child(node, child)? {
                 content.put(node, child);
             }
         }
         Ok(content.finish())
+    }
+
+    /// Returns the readable part of a child, without the data that are not needed.
+    fn needed_child(&mut self, node: NodeId, data: ChildRef<'_>) -> Result<Option<Child>, Stopped> {
+        let Some(needed) = self.needed else { return self.child(node, data, None) };
+        match (needed(node), data) {
+            (Needed::Nothing, _) => Ok(None),
+            (Needed::All, _) => self.with_all_data(|this| this.child(node, data, None)),
+            (Needed::Entries(keys), ChildRef::List(list)) => {
+                self.steps.take_count(keys.len())?;
+                let mut part = EntriesBuilder::new(list.order(), self.seed);
+                for (key, entry) in list.with_keys(keys.iter()) {
+                    part.push(key.clone(), entry.to_owned());
+                }
+
+                let part = part.finish();
+                if part.is_empty() {
+                    return Ok(None);
+                }
+                self.child(node, ChildRef::List(part.as_ref()), None)
+            }
+            (Needed::Entries(_) | Needed::Parts, _) => self.child(node, data, None),
+        }
+    }
+
+    fn with_all_data<T>(&mut self, prune: impl FnOnce(&mut Self) -> T) -> T {
+        let needed = self.needed.take();
+        let result = prune(self);
+        self.needed = needed;
+        result
     }
 
     /// Returns the readable part of a child. `since` has the earlier readable part of its parent.
@@ -232,7 +291,13 @@ impl Pruner<'_> {
         if self.cursor.hides(node) {
             return Ok(None);
         }
-        let (mut content, keys) = (self.content(data, since)?, self.schema.keys(node));
+        // Whether an ancestor is shown depends on all of its content.
+        let mut content = if self.needed.is_some() && self.is_only_ancestor(node) {
+            self.with_all_data(|this| this.content(data, since))?
+        } else {
+            self.content(data, since)?
+        };
+        let keys = self.schema.keys(node);
         let is_readable = |node: NodeId| self.cursor.may(Access::Read, node);
         let is_visible = is_readable(node) && !self.schema.node(node).is_non_presence_container()
             || content.iter().any(|(child, _)| !keys.contains(&child) || is_readable(child));
@@ -243,6 +308,10 @@ impl Pruner<'_> {
             content.set(*key, Child::Leaf(Text::new(data.leaf(*key).unwrap_or_default())));
         }
         Ok(Some(content))
+    }
+
+    fn is_only_ancestor(&self, node: NodeId) -> bool {
+        !self.cursor.may(Access::Read, node) && !self.schema.node(node).is_non_presence_container()
     }
 
     /// Returns the readable entries of a list or leaf-list. `part` returns the readable part of one.

@@ -8,7 +8,6 @@ use super::operational::{
 };
 use super::server::Server;
 use super::view::View;
-use crate::base::limits::SHORT_FILTER_ELEMENTS;
 use crate::base::steps::{Steps, Stopped};
 use crate::nacm::configuration::nacm_node;
 use crate::nacm::readable::Readable;
@@ -17,6 +16,7 @@ use crate::request::access::{BASE_MODULE, NMDA_MODULE};
 use crate::request::error::{ErrorTag, ErrorType, RequestError};
 use crate::request::filter::Filter;
 use crate::request::filter::demand::Demand;
+use crate::request::filter::excerpt::Excerpt;
 use crate::request::operations::Datastore;
 use crate::yang::origin::Provenance;
 use crate::yang::print::LateDefaults;
@@ -121,6 +121,16 @@ impl Read {
         }
     }
 
+    /// Returns the part of the datastore that is enough for the read, if that is quickly known.
+    pub fn excerpt(&self, schema: &Schema, steps: &Steps<'_>) -> Option<Excerpt> {
+        let filter = self.filter().filter(|filter| filter.is_short() && filter.is_plain(schema))?;
+        let demand = filter.demand(schema);
+        if self.adds_defaults() || self.has_state() {
+            return Excerpt::with_defaults(schema, demand, steps).ok();
+        }
+        Some(Excerpt::new(demand))
+    }
+
     pub fn filter(&self) -> Option<&Filter> {
         match self {
             Self::Get { filter, .. }
@@ -180,10 +190,7 @@ impl Reading {
     /// Returns whether the read may run on the thread of the session. A long filter may not,
     /// because even freeing it takes long.
     pub fn is_short(&self) -> bool {
-        match self.read.filter() {
-            Some(Filter::Subtree(filter)) => filter.count() <= SHORT_FILTER_ELEMENTS,
-            Some(Filter::Xpath(_)) | None => true,
-        }
+        self.read.filter().is_none_or(Filter::is_short)
     }
 
     /// Returns the nodes that the read can need.

@@ -27,6 +27,7 @@ use quorate_model::request::access::{
 };
 use quorate_model::request::call::Call;
 use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::filter::excerpt::Excerpt;
 use quorate_model::request::operations::{Datastore, Request};
 use quorate_model::state::audit::AUDIT;
 use quorate_model::state::input::invalid_value;
@@ -275,6 +276,24 @@ impl ClientSession {
         self.compute(move |service, steps| service.readable(&rights, datastore, &source, steps))
             .await
             .ok_or_else(too_large)
+    }
+
+    /// Returns readable data like `readable`, but only those of an excerpt if they are few.
+    pub(in crate::service) async fn readable_excerpt(
+        &self,
+        access: &Authorized,
+        datastore: Datastore,
+        source: Tree,
+        excerpt: impl FnOnce(&Steps<'_>) -> Option<Excerpt>,
+    ) -> Result<Tree, RequestError> {
+        let part = access.rights().filter(|_| access.is_partial()).and_then(|rights| {
+            let steps = Steps::only(SHORT_FILTER_STEPS);
+            excerpt(&steps)?.readable(self.schema(), rights, &source, &steps).ok()
+        });
+        match part {
+            Some(part) => Ok(part),
+            None => self.readable(access, datastore, source).await,
+        }
     }
 
     /// Runs a task on the thread of the session if it is short, and on another thread otherwise.

@@ -4,6 +4,7 @@ use crate::limits::LAST_ANSWER_MS;
 use crate::runtime::clock;
 use crate::runtime::computations::filter_failed;
 use crate::service::ClientSession;
+use crate::service::read::own_state::names_locked_nodes;
 use quorate_model::base::steps::Steps;
 use quorate_model::base::time::Timestamp;
 use quorate_model::request::error::RequestError;
@@ -97,13 +98,14 @@ impl ClientSession {
         })
     }
 
+    /// Returns whether a selection needs the state of a provider.
+    pub(crate) fn asks_providers(&self, selection: &Selection) -> bool {
+        selection.needs_any(self.schema(), &self.service.device.sources().provided)
+    }
+
     /// Returns the shortest period for a selection. It grows when a provider attaches.
     pub(super) fn shortest_period_ms(&self, selection: &Selection) -> u64 {
-        if selection.needs_any(self.schema(), &self.service.device.sources().provided) {
-            PROVIDER_PERIOD_MS_MIN
-        } else {
-            PUSH_PERIOD_MS_MIN
-        }
+        if self.asks_providers(selection) { PROVIDER_PERIOD_MS_MIN } else { PUSH_PERIOD_MS_MIN }
     }
 
     /// Fails if the period is too short for the selection.
@@ -214,7 +216,13 @@ impl ClientSession {
         }
 
         let filter = selection.read.filter();
-        state.own.root = service.own_state(&service.agent.view(), filter).root;
+        let mut view = service.agent.view();
+        if names_locked_nodes(self.schema(), &view, filter) {
+            let access = self.authorize_update(&view).await;
+            let readable = self.readable(&access, Datastore::Running, view.running.clone()).await;
+            view = Arc::new(View { running: readable.unwrap_or_default(), ..View::clone(&view) });
+        }
+        state.own.root = service.own_state(&view, filter).root;
         let provided = state.answers.iter().map(|answer| &answer.report);
         state.own.marks = service.unapplied_nodes(provided);
         state
@@ -231,7 +239,11 @@ impl ClientSession {
         let access = self.authorize_update(view).await;
         let datastore = selection.read.datastore().unwrap_or(Datastore::Running);
         let stored = view.datastore(datastore).cloned().unwrap_or_default();
-        let shown = self.readable(&access, datastore, stored).await?;
+        // An earlier result is brought up to date with the whole tree, whose lists it shares.
+        let excerpt = |steps: &Steps<'_>| {
+            earlier.is_none().then(|| selection.read.excerpt(self.schema(), steps))?
+        };
+        let shown = self.readable_excerpt(&access, datastore, stored, excerpt).await?;
 
         // Whichever of the two datastores the read names, it finds only the readable data.
         let view = View { candidate: Some(shown.clone()), running: shown, ..view.clone() };

@@ -2,11 +2,14 @@
 
 use crate::app_host::pages::{PageEnd, PageReader, RequestedPages};
 use crate::app_protocol::state::FailedProvider;
-use crate::service::ClientSession;
+use crate::service::{ClientSession, SessionService};
+use quorate_model::base::steps::Steps;
 use quorate_model::nacm::rights::Rights;
 use quorate_model::request::error::RequestError;
 use quorate_model::request::filter::demand::Demand;
 use quorate_model::request::keyed_path::KeyedPath;
+use quorate_model::state::operational::device::DeviceReport;
+use quorate_model::state::operational::page_window::PageWindow;
 use quorate_model::state::read::{Read, ReadOutput, Reading};
 use quorate_model::yang::schema::{NodeId, Schema};
 use std::collections::BTreeSet;
@@ -101,6 +104,19 @@ pub(super) async fn with_device_state(
 
     reading.device = state.reports;
     Ok((reading, StateGaps { incomplete, may_lack_data, page_end: state.page_end, failure }))
+}
+
+/// Returns the state of a read, without that of the configured entries outside its page.
+pub(super) async fn state_for_page(
+    session: &ClientSession,
+    reading: &Reading,
+    window: PageWindow,
+) -> Vec<DeviceReport> {
+    let (running, reports) = (reading.view.running.clone(), reading.device.clone());
+    let narrow = move |service: &SessionService, steps: &Steps<'_>| {
+        window.narrowed(&service.server.schema, &running, &reports, steps)
+    };
+    session.compute(narrow).await
 }
 
 /// Returns the error of the first failed provider. Its reason can contain data.

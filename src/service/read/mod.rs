@@ -8,6 +8,6 @@ pub(super) mod device_state;
 mod excluded;
 pub(super) mod get_changes;
 mod history;
-mod own_state;
+pub(super) mod own_state;
 pub(crate) mod reads;
 pub(super) mod reply_memory;

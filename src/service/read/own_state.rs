@@ -2,10 +2,12 @@
 
 use crate::service::SessionService;
 use quorate_model::request::filter::Filter;
-use quorate_model::state::operational::{SuppliedState, cluster, ietf_alarms, restconf, streams};
+use quorate_model::state::operational::{
+    SuppliedState, cluster, ietf_alarms, monitoring, restconf, streams,
+};
 use quorate_model::state::read::operational;
 use quorate_model::state::view::View;
-use quorate_model::yang::schema::NodeId;
+use quorate_model::yang::schema::{NodeId, Schema};
 use quorate_model::yang::tree::Tree;
 use quorate_protocols::push::state::StateWriter;
 
@@ -35,4 +37,16 @@ impl SessionService {
         self.publisher.add_state(writer, view, &self.events);
         tree
     }
+}
+
+/// Returns whether the state that `filter` selects can name the nodes of partial locks. It then needs a
+/// view with all data that the user may read, and no others.
+pub(in crate::service) fn names_locked_nodes(
+    schema: &Schema,
+    view: &View,
+    filter: Option<&Filter>,
+) -> bool {
+    let state = || schema.child_in_module(None, monitoring::MODULE, "netconf-state").found();
+    view.partial_locks.iter().next().is_some()
+        && state().is_some_and(|node| filter.is_none_or(|filter| filter.can_select(node)))
 }

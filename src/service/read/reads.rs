@@ -7,7 +7,8 @@ use crate::runtime::computations::filter_failed;
 use crate::service::ClientSession;
 use crate::service::authorization::access::Authorized;
 use crate::service::read::consistency::ReadView;
-use crate::service::read::device_state::{StateGaps, with_device_state};
+use crate::service::read::device_state::{StateGaps, state_for_page, with_device_state};
+use crate::service::read::own_state::names_locked_nodes;
 use crate::service::read::reply_memory::copied_bytes;
 use crate::service::write::resources::ResourceVersion;
 use quorate_model::base::steps::Steps;
@@ -292,7 +293,10 @@ impl ClientSession {
             let running = Tree::empty(view.running.seed);
             let mut shown = View { running, candidate: None, startup: None, ..View::clone(&view) };
             if let Some(source) = view.datastore(datastore).cloned() {
-                let tree = self.readable(&access, datastore, source).await?;
+                let needs_all = names_locked_nodes(self.schema(), &view, read.filter());
+                let excerpt =
+                    |steps: &Steps<'_>| (!needs_all).then(|| read.excerpt(self.schema(), steps))?;
+                let tree = self.readable_excerpt(&access, datastore, source, excerpt).await?;
                 match datastore {
                     Datastore::Running => shown.running = tree,
                     Datastore::Candidate => shown.candidate = Some(tree),
@@ -320,6 +324,10 @@ impl ClientSession {
             reading
                 .device
                 .extend((!marks.is_empty()).then(|| DeviceReport { marks, ..Default::default() }));
+        }
+
+        if let Some(window) = pages.window.clone().filter(|_| !reading.device.is_empty()) {
+            reading.device = Box::pin(state_for_page(self, &reading, window)).await;
         }
 
         let answered = self.evaluate(reading).await?;

@@ -204,7 +204,14 @@ impl Exchange<'_> {
         entries: Option<Vec<InstanceStep>>,
     ) -> Result<FoundData, HttpError> {
         let schema = self.session.schema();
-        let options = self.read_options(selection, source)?;
+        let mut options = self.read_options(selection, source)?;
+        // An ordered provider has its own order, and returns only the page anyway.
+        if entries.is_none()
+            && last_node(&selection.path).is_some_and(|list| !self.session.has_pages(list))
+        {
+            options.pages.window = selection.page_window(schema);
+        }
+
         let read = match entries {
             // The filter names each entry, so building it can take long.
             Some(entries) => {
@@ -448,7 +455,7 @@ fn requested_pages(
     }
 
     let target = last_node(&selection.path).map(|list| (list, request));
-    Ok(RequestedPages { target, sublist_limit: selection.sublist_limit })
+    Ok(RequestedPages { target, sublist_limit: selection.sublist_limit, window: None })
 }
 
 /// Replaces the error for a missing resource, if that may be among the state that is missing.

@@ -1,11 +1,12 @@
 //! The parts of the operational datastore that a request can need.
 
+use crate::base::limits::SHORT_FILTER_ELEMENTS;
 use crate::base::steps::Steps;
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::secrets::has_instance;
 use crate::yang::tree::{
-    Child, ChildRef, Container, ContainerRef, Entries, Key, KeyPath, Seed, Text,
+    Child, ChildRef, Container, ContainerRef, EntriesBuilder, Key, KeyPath, Seed, Text,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,6 +25,8 @@ pub struct Demand {
     pub read: BTreeSet<Option<NodeId>>,
     /// The keys that all needed entries of a list have, unless a node above the list is selected.
     keys: BTreeMap<NodeId, KeyValues>,
+    /// The needed entries of a list, under the same condition. `None` stands for all of them.
+    entries: BTreeMap<NodeId, Option<BTreeSet<Key>>>,
 }
 
 impl Demand {
@@ -44,14 +47,37 @@ impl Demand {
         for step in &path.0 {
             if let Selector::Keys(values) = &step.selector {
                 let keys = schema.keys(step.node).iter().copied();
-                demand.visit(step.node, keys.zip(values.iter().cloned()).collect());
+                demand.visit(schema, step.node, keys.zip(values.iter().cloned()).collect());
             }
         }
         demand
     }
 
+    /// Returns the demand for the subtree at `path`.
+    pub fn for_subtree(path: &KeyPath) -> Self {
+        let entries = path.0.iter().map(|(node, key)| (*node, key.clone().map(|key| [key].into())));
+        Self {
+            selected: BTreeSet::from([path.0.last().map(|(node, _)| *node)]),
+            entries: entries.collect(),
+            ..Self::default()
+        }
+    }
+
     /// Records that the entries of `list` with these keys are needed.
-    pub(crate) fn visit(&mut self, list: NodeId, keys: KeyValues) {
+    pub(crate) fn visit(&mut self, schema: &Schema, list: NodeId, keys: KeyValues) {
+        let leafs = schema.keys(list);
+        let values: Option<Vec<_>> = leafs.iter().map(|leaf| keys.get(leaf).cloned()).collect();
+        let entries = self.entries.entry(list).or_insert(Some(BTreeSet::new()));
+        match (entries.as_mut(), values) {
+            // `narrow` counts no steps, so it must not get many keys.
+            (Some(known), Some(values))
+                if !leafs.is_empty() && known.len() < SHORT_FILTER_ELEMENTS =>
+            {
+                known.insert(schema.list_key(list, &values));
+            }
+            _ => *entries = None,
+        }
+
         let common = self.keys.entry(list).or_insert_with(|| keys.clone());
         common.retain(|key, value| keys.get(key) == Some(value));
     }
@@ -69,23 +95,19 @@ impl Demand {
     /// Returns whether the instance at `path` can be needed.
     pub fn needs_instance(&self, schema: &Schema, path: &KeyPath) -> bool {
         let is_excluded = |(list, key): &(NodeId, Option<Key>)| {
-            key.is_some()
-                && self.only_key(schema, *list).is_some_and(|only| Some(&only) != key.as_ref())
-                && !self.selects_above(schema, *list)
+            let needed = self.needed_entries(schema, *list);
+            key.as_ref().zip(needed).is_some_and(|(key, needed)| !needed.contains(key))
         };
         path.0.last().is_none_or(|(node, _)| self.needs(schema, *node))
             && !path.0.iter().any(is_excluded)
     }
 
-    /// Returns the key of the only needed entry of a list, unless a node above it is selected.
-    fn only_key(&self, schema: &Schema, list: NodeId) -> Option<Key> {
-        let leafs = schema.keys(list);
-        let keys = self.keys.get(&list).filter(|keys| keys.len() == leafs.len().max(1))?;
-        let values = leafs.iter().filter_map(|key| keys.get(key).cloned());
-        Some(schema.list_key(list, &values.collect::<Vec<_>>()))
+    /// Returns the keys of the needed entries of a list, or `None` if any entry can be needed.
+    pub(super) fn needed_entries(&self, schema: &Schema, list: NodeId) -> Option<&BTreeSet<Key>> {
+        self.entries.get(&list)?.as_ref().filter(|_| !self.selects_above(schema, list))
     }
 
-    fn selects_above(&self, schema: &Schema, node: NodeId) -> bool {
+    pub(super) fn selects_above(&self, schema: &Schema, node: NodeId) -> bool {
         let mut above = schema.ancestors(node).map(Some).chain([None]);
         self.read.contains(&None) || above.any(|node| self.selected.contains(&node))
     }
@@ -133,7 +155,7 @@ impl Demand {
     }
 
     /// Returns `data` without the nodes and list entries that are certainly not needed. So a read of
-    /// one entry does not take longer in a long list. The recursion is as deep as the schema.
+    /// a few entries does not take longer in a long list. The recursion is as deep as the schema.
     pub fn narrow(&self, schema: &Schema, seed: Seed, data: ContainerRef<'_>) -> Container {
         let mut narrowed = data.to_owned();
         for (node, child) in data.iter().filter(|(node, _)| !self.selects_above(schema, *node)) {
@@ -146,12 +168,12 @@ impl Demand {
                     exists.then_some(Child::Container(inner))
                 }
                 ChildRef::List(list) => {
-                    let Some(key) = self.only_key(schema, node) else { continue };
-                    list.get(&key).map(|entry| {
-                        let mut one = Entries::new(list.order(), seed);
-                        one.insert(key.clone(), self.narrow(schema, seed, entry));
-                        Child::List(one)
-                    })
+                    let Some(keys) = self.needed_entries(schema, node) else { continue };
+                    let mut needed = EntriesBuilder::new(list.order(), seed);
+                    for (key, entry) in list.with_keys(keys.iter()) {
+                        needed.push(key.clone(), self.narrow(schema, seed, entry));
+                    }
+                    Some(needed.finish()).filter(|list| !list.is_empty()).map(Child::List)
                 }
                 ChildRef::Leaf(_) | ChildRef::LeafList(_) | ChildRef::Any(_) => continue,
             };

@@ -2,9 +2,11 @@
 
 pub mod demand;
 pub mod event;
+pub mod excerpt;
 pub mod subtree;
 pub mod xpath;
 
+use crate::base::limits::SHORT_FILTER_ELEMENTS;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::Tree;
 use crate::yang::xpath::{EvaluationError, ReportedTree};
@@ -23,6 +25,14 @@ impl Filter {
         match self {
             Self::Subtree(filter) => filter.can_select(node),
             Self::Xpath(filter) => filter.can_select(node),
+        }
+    }
+
+    /// Returns whether it has so few elements that the thread of a session may analyse and free it.
+    pub(crate) fn is_short(&self) -> bool {
+        match self {
+            Self::Subtree(filter) => filter.count() <= SHORT_FILTER_ELEMENTS,
+            Self::Xpath(_) => true,
         }
     }
 

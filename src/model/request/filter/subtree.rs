@@ -14,7 +14,8 @@ mod events;
 use super::demand::{Demand, KeyValues};
 use crate::base::steps::Stopped;
 use crate::yang::any_content::AnyElement;
-use crate::yang::schema::{NodeId, NodeKind, OrderedBy, Schema};
+use crate::yang::path::{InstanceStep, Selector};
+use crate::yang::schema::{NodeId, NodeKind, Schema};
 use crate::yang::tree::container::ContainerBuilder;
 use crate::yang::tree::entries::EntriesBuilder;
 use crate::yang::tree::{
@@ -97,7 +98,7 @@ impl Subtree {
             let opaque = siblings.opaque.iter().map(|(id, _)| id);
             for id in siblings.selected.iter().chain(opaque).copied().filter(is_child) {
                 demand.selected.insert(Some(id));
-                demand.visit(id, KeyValues::new());
+                demand.visit(schema, id, KeyValues::new());
             }
             let matched = siblings.matches.iter().flat_map(|part| &part.0).map(|(id, _)| *id);
             demand.read.extend(matched.filter(is_child).map(Some));
@@ -105,6 +106,7 @@ impl Subtree {
                 for id in nodes.iter().map(|(id, _)| *id).filter(is_child) {
                     let keys = schema.keys(id).iter();
                     demand.visit(
+                        schema,
                         id,
                         keys.filter_map(|key| Some((*key, inside.required_value(*key)?))).collect(),
                     );
@@ -168,6 +170,18 @@ impl<'s> SubtreeBuilder<'s> {
         self.child_seen();
         let element = FilterElement { nodes, ..FilterElement::default() };
         self.open.push(std::mem::replace(&mut self.current, element));
+    }
+
+    /// Begins the element for a step of a path, with a content match for each of its keys.
+    pub fn start_step(&mut self, step: &InstanceStep) {
+        self.start(vec![step.node]);
+
+        let Selector::Keys(values) = &step.selector else { return };
+        for (key, value) in self.schema.keys(step.node).iter().zip(values) {
+            self.start(vec![*key]);
+            self.value(vec![(*key, value.clone())]);
+            self.end();
+        }
     }
 
     /// Adds a complete element that can mean any of `nodes`, which are anydata or anyxml.
@@ -471,24 +485,15 @@ impl<'s> Selection<'_, 's> {
         keys: &BTreeSet<&Key>,
     ) -> Result<LeafListEntries, Stopped> {
         let mut some = EntriesBuilder::new(all.order(), self.tree.seed);
-        if all.order() == OrderedBy::User && keys.len() > 1 {
-            self.tree.steps.take_count(all.len())?;
-            for (key, value) in all.iter().filter(|(key, _)| keys.contains(key)) {
-                some.push(key.clone(), value.into());
-            }
-        } else {
-            for key in keys {
-                if let Some(value) = all.get(key) {
-                    some.push((*key).clone(), value.into());
-                }
-            }
+        self.tree.steps.take_count(keys.len())?;
+        for (key, value) in all.with_keys(keys.iter().copied()) {
+            some.push(key.clone(), value.into());
         }
         Ok(some.finish())
     }
 
     /// Returns the entries of a list that any of `filters` selects. Entries with known keys are
-    /// looked up. All entries are visited only if a filter does not give all keys, or if several
-    /// entries of a user-ordered list must keep their order.
+    /// looked up. All entries are visited only if a filter does not give all keys.
     fn entries(
         &mut self,
         parent: XpathNode,
@@ -514,11 +519,9 @@ impl<'s> Selection<'_, 's> {
             self.tree.leave();
             Ok(())
         };
-        if general.is_empty() && (all.order() == OrderedBy::System || keyed.len() == 1) {
-            for (key, filters) in keyed {
-                if let Some((_, key, entry)) = all.locate(key) {
-                    add(key, entry, &filters)?;
-                }
+        if general.is_empty() {
+            for (key, entry) in all.with_keys(keyed.keys().copied()) {
+                add(key, entry, keyed.get(key).map_or(&[], Vec::as_slice))?;
             }
             return Ok(some.finish());
         }

@@ -53,7 +53,7 @@ impl Xpath {
         let list_of = |(key, _): &(NodeId, _)| schema.node(*key).parent;
         for of_list in keys.chunk_by(|a, b| list_of(a) == list_of(b)) {
             if let Some(list) = of_list.first().and_then(list_of) {
-                demand.visit(list, of_list.iter().cloned().collect());
+                demand.visit(schema, list, of_list.iter().cloned().collect());
             }
         }
         demand

@@ -11,6 +11,7 @@ pub mod library;
 pub mod monitoring;
 pub(crate) mod mounts;
 pub(crate) mod nacm;
+pub mod page_window;
 pub mod restconf;
 pub mod streams;
 

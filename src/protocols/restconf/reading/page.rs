@@ -5,12 +5,13 @@ use crate::restconf::query::Query;
 use crate::restconf::uri::selector_of;
 use quorate_model::request::edit::path_edit::key_of;
 use quorate_model::request::instances::in_natural_order;
+use quorate_model::state::operational::page_window::PageWindow;
 use quorate_model::yang::path::{InstanceStep, Selector};
 use quorate_model::yang::print::LateDefaults;
 use quorate_model::yang::schema::{NodeId, OrderedBy, Schema};
 use quorate_model::yang::tree::{
-    Child, ChildRef, Container, ContainerRef, Entries, EntriesBuilder, EntriesRef, Key, Seed, Text,
-    TreeValue,
+    Child, ChildRef, Container, ContainerRef, Entries, EntriesBuilder, EntriesRef, Key, KeyPath,
+    Seed, Text, TreeValue,
 };
 use std::num::NonZero;
 
@@ -83,6 +84,11 @@ impl ListPage {
     /// Returns the offset of the next page.
     pub fn end(&self) -> usize {
         self.offset.saturating_add(self.limit)
+    }
+
+    pub(super) fn window(&self, list: KeyPath) -> PageWindow {
+        let (after, is_natural) = (self.after.clone(), self.is_natural);
+        PageWindow { list, after, positions: self.offset..self.end(), is_natural }
     }
 
     /// Returns the number of entries that `cut` holds at once.

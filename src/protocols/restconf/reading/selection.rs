@@ -5,11 +5,13 @@ use super::page::ListPage;
 use crate::restconf::error::HttpError;
 use crate::restconf::query::Query;
 use crate::restconf::uri::{DataResource, ResourceStore, last_node, whole_list};
+use quorate_model::request::edit::path_edit::key_path;
 use quorate_model::request::filter::Filter;
 use quorate_model::request::filter::subtree::SubtreeBuilder;
 use quorate_model::request::operations::Datastore;
+use quorate_model::state::operational::page_window::PageWindow;
 use quorate_model::state::read::{Consistency, DataSource, Read};
-use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
+use quorate_model::yang::path::{InstancePath, InstanceStep};
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::xpath::{Narrowing, Origins, RetrievalMode};
 use std::num::NonZero;
@@ -127,10 +129,10 @@ impl DataSelection {
             None => add_fields(&mut builder, &self.fields),
             Some((target, parents)) => {
                 for step in parents {
-                    enter(schema, &mut builder, step);
+                    builder.start_step(step);
                 }
                 for step in entries.unwrap_or(std::slice::from_ref(target)) {
-                    enter(schema, &mut builder, step);
+                    builder.start_step(step);
                     add_fields(&mut builder, &self.fields);
                     builder.end();
                 }
@@ -155,6 +157,12 @@ impl DataSelection {
 
         let narrowing = Narrowing { depth: None, ..self.narrowing };
         Some(Self { fields: Vec::new(), narrowing, mode: RetrievalMode::Explicit, ..self.clone() })
+    }
+
+    /// Returns the place of the page, if the reply has each configured entry in it.
+    pub fn page_window(&self, schema: &Schema) -> Option<PageWindow> {
+        let page = self.page.as_ref().filter(|_| self.search.is_none())?;
+        (self.narrowing.config != Some(false)).then(|| page.window(key_path(schema, &self.path)))
     }
 
     /// Returns the selection that shows whether the target exists, although nothing in it was
@@ -187,18 +195,6 @@ fn data_source(
             DataSource::Operational(origins)
         }
     })
-}
-
-/// Opens the element for a step, with a content match for each of its keys.
-fn enter(schema: &Schema, builder: &mut SubtreeBuilder<'_>, step: &InstanceStep) {
-    builder.start(vec![step.node]);
-
-    let Selector::Keys(values) = &step.selector else { return };
-    for (key, value) in schema.keys(step.node).iter().zip(values) {
-        builder.start(vec![*key]);
-        builder.value(vec![(*key, value.clone())]);
-        builder.end();
-    }
 }
 
 /// The recursion is as deep as the schema.

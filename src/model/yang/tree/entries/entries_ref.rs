@@ -84,6 +84,13 @@ impl<'a, V: TreeValue> EntriesRef<'a, V> {
         Some((rank, key, value))
     }
 
+    /// Returns the entries that have one of these keys, in their order.
+    pub fn with_keys<'k>(self, keys: impl Iterator<Item = &'k Key>) -> Vec<(&'a Key, V::Ref<'a>)> {
+        let mut found = Vec::from_iter(keys.filter_map(|key| self.locate(key)));
+        found.sort_unstable_by_key(|(rank, ..)| *rank);
+        found.into_iter().map(|(_, key, value)| (key, value)).collect()
+    }
+
     /// Returns a function like `get` for about `count` keys in ascending order. If they are many, one pass
     /// over the entries replaces the searches.
     pub(crate) fn finder(self, count: usize) -> impl FnMut(&Key) -> Option<V::Ref<'a>> {

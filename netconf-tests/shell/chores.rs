@@ -100,6 +100,14 @@ fn a_table_has_the_columns_of_its_last_entries_too() {
 }
 
 #[test]
+fn a_table_shows_an_empty_text_in_quotes() {
+    let agent = Agent::start_with(crate::support::access::settings());
+    script(&agent, "configure\nset box item \"\"\ncommit").ok();
+
+    assert_eq!(script(&agent, "show configuration box item | display table").ok(), "ID\n\"\"\n");
+}
+
+#[test]
 fn brackets_need_no_spaces() {
     let agent = Agent::start();
     let shown = script(

@@ -27,7 +27,7 @@ use tokio::time::timeout;
 const READ_BYTES: usize = 4 << 10;
 
 /// Bytes of lines that are made and filtered before other sessions get a turn.
-const BATCH_BYTES: usize = 8 << 10;
+const BATCH_BYTES: usize = 32 << 10;
 
 const CTRL_C: u8 = 3;
 
@@ -240,7 +240,11 @@ impl<'a> Console<'a> {
         let mut line = Vec::new();
         self.lines_read += 1;
         loop {
-            match self.next_byte().await? {
+            let byte = match self.input.pop_front() {
+                Some(byte) => Some(byte),
+                None => self.next_byte().await?,
+            };
+            match byte {
                 None if line.is_empty() => return Ok(Typed::End),
                 None | Some(b'\n') => break,
                 Some(_) if line.len() == limit => return Ok(too_long(limit)),
@@ -270,7 +274,9 @@ impl<'a> Console<'a> {
             && let Some(first) = self.next_byte().await?
         {
             bytes.push(first);
-            bytes.extend(self.input.drain(..self.input.len().min(count - bytes.len())));
+            let length = self.input.len().min(count - bytes.len());
+            bytes.extend_from_slice(self.input.make_contiguous().split_at(length).0);
+            self.input.drain(..length);
             self.memory.set_usage(held + bytes.len(), false);
         }
         Ok(bytes)
@@ -449,8 +455,10 @@ impl<'a> Console<'a> {
             let (passed, has_ended);
             ((passed, has_ended), lines, pipes) =
                 if is_costly { self.session.work(batch).await } else { batch() };
+            let is_paged = !pipes.is_unpaged && self.screen.is_some();
+            self.output.reserve(passed.iter().map(|line| line.len() + "\r\n".len()).sum());
             for line in passed {
-                if !pipes.is_unpaged && !self.pause_if_screen_is_full(&line, &mut rows).await? {
+                if is_paged && !self.pause_if_screen_is_full(&line, &mut rows).await? {
                     return Ok(false);
                 }
                 self.print(&line);

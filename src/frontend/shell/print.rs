@@ -19,13 +19,13 @@ use quorate_protocols::shell::output::changes::change_lines;
 use quorate_protocols::shell::output::pipes::{DataFormat, Pipes};
 use quorate_protocols::shell::output::reports::schema_lines;
 use quorate_protocols::shell::output::show::{
-    Lines, data_lines, lacks_entry_named_star, with_export_marks,
+    Lines, data_lines, filter_for, lacks_entry_named_star, with_export_marks,
 };
 use quorate_protocols::shell::output::table::{table_bytes, table_lines};
 use std::sync::Arc;
 
-fn full_running_read() -> Read {
-    Read::GetConfig { source: Datastore::Running, filter: None, mode: RetrievalMode::Explicit }
+fn running_read(filter: Option<Filter>) -> Read {
+    Read::GetConfig { source: Datastore::Running, filter, mode: RetrievalMode::Explicit }
 }
 
 pub(super) fn tree_of(output: ReadOutput) -> Tree {
@@ -115,7 +115,7 @@ impl ShellSession<'_> {
         pipes: &Pipes,
     ) -> ShellResult<Lines> {
         let scope = ViewScope { member: member.map(Into::into), is_local: false };
-        let running = self.read(full_running_read(), scope).await?;
+        let running = self.read(running_read(filter_for(self.schema, &path)), scope).await?;
         let (is_whole, is_empty) = (path.0.is_empty(), running.is_empty());
 
         let is_partial = is_whole && self.session.exports_partly().await;
@@ -242,7 +242,7 @@ impl ShellSession<'_> {
             // A warning would break the line that the user completes.
             None => {
                 let answered =
-                    self.session.read(full_running_read(), ReadOptions::default()).await?;
+                    self.session.read(running_read(None), ReadOptions::default()).await?;
                 Ok(tree_of(answered.output))
             }
         }

@@ -195,6 +195,13 @@ pub fn print_all(schema: &Arc<Schema>, tree: &Tree) -> Vec<u8> {
     out
 }
 
+/// Appends the XML of one child, as `print_all` writes it.
+pub fn push_child(out: &mut Vec<u8>, schema: &Schema, node: NodeId, child: ChildRef<'_>) {
+    let (tags, late) = (schema.tags(), &LateDefaults::default());
+    let writer = NodeWriter { schema, tags, late, adds_defaults: false, after_any: AFTER_ANY };
+    writer.child(node, child, out, usize::MAX);
+}
+
 /// A writer for the nodes of one schema.
 struct NodeWriter<'s> {
     schema: &'s Schema,

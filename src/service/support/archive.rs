@@ -105,7 +105,8 @@ impl Read for LineReader {
         while self.unread.len() < buffer.len()
             && let Some(line) = self.lines.next()
         {
-            self.unread.extend(line.bytes().chain(*b"\n"));
+            self.unread.extend(line.as_bytes());
+            self.unread.push_back(b'\n');
         }
         self.unread.read(buffer)
     }

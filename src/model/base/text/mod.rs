@@ -34,6 +34,12 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     decode_as(UTF_8, bytes)
 }
 
+/// Returns whether a text has only ASCII characters, and no control character.
+pub fn is_printable_ascii(text: &str) -> bool {
+    // Without an early exit, the compiler checks many bytes at once.
+    text.bytes().fold(true, |is_printable, byte| is_printable & matches!(byte, b' '..=b'~'))
+}
+
 /// Returns the text of a file that has declared its encoding.
 pub(crate) fn decode_as<'a>(
     encoding: &'static Encoding,

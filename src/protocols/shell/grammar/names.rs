@@ -6,6 +6,7 @@ use quorate_model::request::error::RequestError;
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::schema::{CONFIGURED_SUBSCRIPTIONS, NodeId, NodeKind, Schema};
 use quorate_model::yang::schema::{SUBSCRIPTIONS, YANG_PUSH};
+use quorate_model::yang::tree::Text;
 use quorate_model::yang::types::short_values::short_value;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -129,15 +130,30 @@ pub(in crate::shell) fn step_text(
     InstanceStep { node, selector }: &InstanceStep,
 ) -> String {
     let mut text = name(schema, *node).into_owned();
-    let mut add = |node, value: &str| text.extend([" ", &quoted(short_value(schema, node, value))]);
     match selector {
         Selector::Keys(values) => {
-            schema.keys(*node).iter().zip(values).for_each(|(key, value)| add(*key, value))
+            push_keys(&mut text, schema, *node, values.iter().map(Text::as_str));
         }
-        Selector::Value(value) => add(*node, value),
+        Selector::Value(value) => push_value(&mut text, schema, *node, value),
         Selector::None | Selector::Position(_) => {}
     }
     text
+}
+
+/// Appends the words for the keys of an entry.
+pub(in crate::shell) fn push_keys<'a>(
+    text: &mut String,
+    schema: &Schema,
+    list: NodeId,
+    values: impl Iterator<Item = &'a str>,
+) {
+    for (key, value) in schema.keys(list).iter().zip(values) {
+        push_value(text, schema, *key, value);
+    }
+}
+
+fn push_value(text: &mut String, schema: &Schema, node: NodeId, value: &str) {
+    text.extend([" ", &quoted(short_value(schema, node, value))]);
 }
 
 /// Returns the words of a path.

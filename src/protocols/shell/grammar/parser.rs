@@ -216,9 +216,13 @@ impl<'a> WordParser<'a> {
         Err(self.error(format!("\"{}\" {reason}", word.text)))
     }
 
-    /// Takes a value of `node`, if there is a word.
-    fn value(&mut self, node: NodeId, path: &InstancePath) -> WordResult<Option<Text>> {
-        let Some(word) = self.peek(|| NextWord::Value { node, path: path.clone() }) else {
+    /// Takes a value of `node`, if there is a word. Only completion needs its `path`.
+    fn value(
+        &mut self,
+        node: NodeId,
+        path: impl FnOnce() -> InstancePath,
+    ) -> WordResult<Option<Text>> {
+        let Some(word) = self.peek(|| NextWord::Value { node, path: path() }) else {
             return Ok(None);
         };
         self.value_in_word(node, &word.text).map(Some)
@@ -260,12 +264,12 @@ impl<'a> WordParser<'a> {
     ) -> WordResult<Selector> {
         let schema = self.schema;
         if matches!(schema.node(node).kind, NodeKind::LeafList(_)) {
-            let value = self.value(node, &parent.child(node, Selector::None))?;
+            let value = self.value(node, || parent.child(node, Selector::None))?;
             return Ok(value.map_or(Selector::None, Selector::Value));
         }
         let mut values = Vec::new();
         for key in schema.keys(node) {
-            match self.value(*key, &parent.child(node, Selector::Keys(values.clone())))? {
+            match self.value(*key, || parent.child(node, Selector::Keys(values.clone())))? {
                 Some(value) => values.push(value),
                 None if values.is_empty() => break,
                 None => return Err(self.missing(*key)),
@@ -447,7 +451,8 @@ impl<'a> WordParser<'a> {
     /// Takes the value of a leaf, or one value of a leaf-list, or several between `[` and `]`.
     fn values(&mut self, parent: &InstancePath, node: NodeId) -> WordResult<Option<PathEdit>> {
         let (schema, path) = (self.schema, parent.child(node, Selector::None));
-        let required = |this: &mut Self| this.value(node, &path)?.ok_or_else(|| this.missing(node));
+        let required =
+            |this: &mut Self| this.value(node, || path.clone())?.ok_or_else(|| this.missing(node));
         let mut data = None;
         match schema.type_of(node).map(|id| schema.type_info(id)) {
             None => {

@@ -1,7 +1,8 @@
 //! The command `request`.
 
+use crate::shell::output::data_lines::DataLines;
 use crate::shell::output::pipes::DataFormat;
-use crate::shell::output::show::{DataLines, Lines};
+use crate::shell::output::show::Lines;
 use quorate_model::base::steps::Steps;
 use quorate_model::request::call::Call;
 use quorate_model::request::edit::path_edit::PathEdit;

@@ -1,6 +1,7 @@
 //! Splits a line into words, and writes any text so that it is one harmless word again.
 
 use crate::shell::ShellError;
+use quorate_model::base::text::is_printable_ascii;
 use std::borrow::Cow;
 use std::iter::Peekable;
 use std::str::CharIndices;
@@ -68,10 +69,9 @@ pub(in crate::shell) fn split_unfinished(line: &str) -> Result<Vec<Word>, ShellE
             '[' if characters.peek().is_some_and(|(_, it)| *it == '"') => word.text.push(first),
             _ if SEPARATORS.contains(&first) => word.text.push(first),
             _ => {
-                word.text.push(first);
-                while let Some((_, next)) = characters.next_if(|(_, it)| !ends_word(*it)) {
-                    word.text.push(next);
-                }
+                while characters.next_if(|(_, it)| !ends_word(*it)).is_some() {}
+                let end = characters.peek().map_or(line.len(), |(at, _)| *at);
+                line.get(start..end).unwrap_or_default().clone_into(&mut word.text);
             }
         }
         word.end = characters.peek().map_or(line.len(), |(at, _)| *at);
@@ -157,7 +157,7 @@ pub(in crate::shell) fn is_dangerous(character: char) -> bool {
 
 /// Returns the text with each dangerous character replaced by its `escape`.
 pub(in crate::shell) fn escaped(text: &str, escape: impl Fn(char) -> String) -> Cow<'_, str> {
-    if !text.contains(is_dangerous) {
+    if is_printable_ascii(text) || !text.contains(is_dangerous) {
         return Cow::Borrowed(text);
     }
     let mut out = String::with_capacity(text.len());
@@ -182,11 +182,11 @@ pub fn quoted(text: &str) -> Cow<'_, str> {
     let is_special = |it: char| {
         it.is_whitespace() || ends_word(it) || is_dangerous(it) || matches!(it, '"' | '\\' | '?')
     };
-    if !(text.contains(is_special)
-        || text.is_empty()
-        || text.starts_with(['#', '['])
-        || text.ends_with(']'))
-    {
+    // Most values have only these characters, which are much quicker to check.
+    let is_usual = |byte: u8| matches!(byte, b'-'..=b':' | b'A'..=b'Z' | b'_' | b'a'..=b'z');
+    let is_plain = text.bytes().all(is_usual)
+        || !(text.contains(is_special) || text.starts_with(['#', '[']) || text.ends_with(']'));
+    if is_plain && !text.is_empty() {
         return Cow::Borrowed(text);
     }
     Cow::Owned(format!("\"{}\"", printable(&text.replace('\\', "\\\\").replace('"', "\\\""))))

@@ -1,7 +1,8 @@
 //! The differences between two configurations as the lines of `compare`.
 
+use super::data_lines::DataLines;
 use super::pipes::DataFormat;
-use super::show::{DataLines, Lines, command_prefix};
+use super::show::{Lines, command_prefix};
 use crate::shell::grammar::names::{name, path_text, step_text};
 use quorate_model::request::edit::changes::{ChangeKind, TreeChange};
 use quorate_model::request::instances::{Instances, step_of};

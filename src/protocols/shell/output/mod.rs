@@ -3,6 +3,7 @@
 pub mod alarms;
 pub mod applications;
 pub mod changes;
+pub(in crate::shell) mod data_lines;
 pub mod events;
 pub mod pipes;
 pub mod plain_text;

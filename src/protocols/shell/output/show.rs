@@ -1,24 +1,19 @@
-//! Turns data into lines, one at a time and in any of the formats.
+//! The lines for the data at a path, in any of the formats.
 
+use super::data_lines::DataLines;
 use super::pipes::DataFormat;
 use super::table::is_whole_list;
-use crate::shell::grammar::names::{full_name, name, path_text, step_text};
-use crate::shell::grammar::words::{escaped, printable_xml, quoted};
+use crate::shell::grammar::names::path_text;
 use quorate_model::request::edit::path_edit::key_of;
 use quorate_model::request::export_mark::ExportMarks;
-use quorate_model::request::instances::{
-    DataInstance, Instances, begins_module, content_at, part_of,
-};
-use quorate_model::xml::writer::push_text;
+use quorate_model::request::filter::Filter;
+use quorate_model::request::filter::subtree::SubtreeBuilder;
+use quorate_model::request::instances::{content_at, part_of};
 use quorate_model::yang::build::rooted;
-use quorate_model::yang::json::any_object::push_any;
 use quorate_model::yang::json::references::ReferredValues;
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
-use quorate_model::yang::print::print_all;
-use quorate_model::yang::schema::{Schema, Type};
-use quorate_model::yang::tree::{Child, ContainerRef, Seed, Tree};
-use quorate_model::yang::types::short_values::short_value;
-use std::collections::VecDeque;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::{ContainerRef, Seed};
 use std::sync::Arc;
 
 /// The lines that a command prints. They are made only when they are read.
@@ -76,9 +71,27 @@ pub fn lacks_entry_named_star(
     root: ContainerRef<'_>,
     path: &InstancePath,
 ) -> bool {
-    let has_star = |step: &InstanceStep| matches!(&step.selector, Selector::Keys(keys) if keys.iter().any(|key| key == "*"));
     let steps = path.0.iter().position(has_star).and_then(|last| path.0.get(..=last));
     steps.is_some_and(|steps| content_at(schema, root, steps).is_none())
+}
+
+fn has_star(step: &InstanceStep) -> bool {
+    matches!(&step.selector, Selector::Keys(keys) if keys.iter().any(|key| key == "*"))
+}
+
+/// Returns a filter for at least the data that the output for `path` needs, unless that is everything.
+pub fn filter_for(schema: &Schema, path: &InstancePath) -> Option<Filter> {
+    let mut builder = SubtreeBuilder::new(schema);
+    for step in &path.0 {
+        if has_star(step) || is_whole_list(schema, step) {
+            builder.start(vec![step.node]);
+            break;
+        }
+        builder.start_step(step);
+    }
+
+    while builder.end() {}
+    (!path.0.is_empty()).then(|| Filter::Subtree(builder.finish()))
 }
 
 /// Adds the marks to the lines of a whole configuration, which must not be empty.
@@ -100,168 +113,4 @@ pub(in crate::shell) fn command_prefix(
 ) -> String {
     let space = if parent.0.is_empty() { "" } else { " " };
     format!("{command} {}{space}", path_text(schema, parent))
-}
-
-/// A walk through data that can stop after any line.
-pub(in crate::shell) struct DataLines {
-    schema: Arc<Schema>,
-    format: DataFormat,
-    /// The containers and entries that are open, the outermost first.
-    levels: Vec<OpenLevel>,
-    ready: VecDeque<String>,
-    referred: ReferredValues,
-}
-
-struct OpenLevel {
-    instances: Instances,
-    /// The beginning of each line of its content.
-    prefix: String,
-    /// The lines after its content.
-    closing: Vec<String>,
-}
-
-impl Iterator for DataLines {
-    type Item = String;
-
-    fn next(&mut self) -> Option<String> {
-        while self.ready.is_empty() {
-            let level = self.levels.last_mut()?;
-            let prefix = level.prefix.clone();
-            match (level.instances.next(), self.format) {
-                (None, _) => self.ready.extend(self.levels.pop()?.closing),
-                (Some(instance), DataFormat::Braces | DataFormat::Commands) => {
-                    self.words(&prefix, instance)
-                }
-                (Some(instance), DataFormat::Json) => self.json(&prefix, instance),
-                (Some(instance), DataFormat::Xml) => self.xml(&prefix, instance),
-            }
-        }
-        self.ready.pop_front()
-    }
-}
-
-impl DataLines {
-    /// Begins a walk through the children of `content`. Each line begins with `prefix`.
-    pub(in crate::shell) fn new(
-        schema: &Arc<Schema>,
-        format: DataFormat,
-        prefix: String,
-        content: ContainerRef<'_>,
-    ) -> Self {
-        let mut lines = Self {
-            schema: Arc::clone(schema),
-            format,
-            levels: Vec::new(),
-            ready: VecDeque::new(),
-            referred: ReferredValues::default(),
-        };
-        lines.open(content, prefix, Vec::new());
-        lines
-    }
-
-    /// Makes the children of `content` the next ones. Returns false if there are none to show.
-    fn open(&mut self, content: ContainerRef<'_>, prefix: String, closing: Vec<String>) -> bool {
-        let shows_keys = matches!(self.format, DataFormat::Json | DataFormat::Xml);
-        let instances = Instances::from_children(
-            content.iter().filter(|(id, _)| shows_keys || !self.schema.node(*id).is_key()),
-        );
-        let has_content = !instances.children.is_empty();
-        self.levels.extend(has_content.then_some(OpenLevel { instances, prefix, closing }));
-        has_content
-    }
-
-    fn words(&mut self, prefix: &str, DataInstance { node, data, .. }: DataInstance) {
-        let (schema, has_braces) = (Arc::clone(&self.schema), self.format == DataFormat::Braces);
-        let end = if has_braces { ";" } else { "" };
-        let is_empty =
-            matches!(schema.type_of(node).map(|id| schema.type_info(id)), Some(Type::Empty));
-        let with = |value: &str| format!("{prefix}{} {}{end}", name(&schema, node), quoted(value));
-        let line = match data {
-            Child::Leaf(_) if is_empty => format!("{prefix}{}{end}", name(&schema, node)),
-            Child::Leaf(value) => with(short_value(&schema, node, &value)),
-            Child::Any(xml) => with(&xml),
-            Child::Container(content) => {
-                let step =
-                    InstanceStep { node, selector: schema.selector_of(node, content.as_ref()) };
-                let head = format!("{prefix}{}", step_text(&schema, &step));
-                match has_braces {
-                    true if self.open(
-                        content.as_ref(),
-                        format!("{prefix}    "),
-                        vec![format!("{prefix}}}")],
-                    ) =>
-                    {
-                        head + " {"
-                    }
-                    false if self.open(content.as_ref(), format!("{head} "), Vec::new()) => return,
-                    true | false => head + end,
-                }
-            }
-            Child::List(_) | Child::LeafList(_) => return,
-        };
-        self.ready.push_back(line);
-    }
-
-    fn json(&mut self, prefix: &str, DataInstance { node, data, ends, has_sibling }: DataInstance) {
-        let schema = Arc::clone(&self.schema);
-        let member = if begins_module(&schema, node) {
-            full_name(&schema, node)
-        } else {
-            schema.node(node).name.to_string()
-        };
-        let comma = |follows| if follows { "," } else { "" };
-        let (indent, head, end) = match ends {
-            None => (prefix.to_owned(), format!("{prefix}\"{member}\": "), comma(has_sibling)),
-            Some((_, is_last)) => (format!("{prefix}  "), format!("{prefix}  "), comma(!is_last)),
-        };
-        self.ready
-            .extend(matches!(ends, Some((true, _))).then(|| format!("{prefix}\"{member}\": [")));
-        let after =
-            matches!(ends, Some((_, true))).then(|| format!("{prefix}]{}", comma(has_sibling)));
-        let mut value = Vec::new();
-        match data {
-            Child::Leaf(text) => self.referred.push(&mut value, &schema, node, &text),
-            Child::Any(xml) => push_any(&mut value, &schema, node, &xml),
-            Child::Container(content) if !content.is_empty() => {
-                let closing = std::iter::once(format!("{indent}}}{end}")).chain(after).collect();
-                self.open(content.as_ref(), format!("{indent}  "), closing);
-                return self.ready.push_back(head + "{");
-            }
-            Child::Container(_) | Child::List(_) | Child::LeafList(_) => value.extend(b"{}"),
-        }
-        let value = String::from_utf8_lossy(&value);
-        self.ready
-            .push_back(head + &escaped(&value, |it| format!("\\u{:04x}", u32::from(it))) + end);
-        self.ready.extend(after);
-    }
-
-    fn xml(&mut self, prefix: &str, DataInstance { node, data, .. }: DataInstance) {
-        let schema = Arc::clone(&self.schema);
-        let element = &schema.node(node).name;
-        let text = if let Child::Container(content) = data {
-            let mut tag = format!("<{element}").into_bytes();
-            if begins_module(&schema, node) {
-                tag.extend(b" xmlns=\"");
-                push_text(&mut tag, &schema.module_of(node).namespace);
-                tag.push(b'"');
-            }
-            let is_open = self.open(
-                content.as_ref(),
-                format!("{prefix}  "),
-                vec![format!("{prefix}</{element}>")],
-            );
-            tag.extend(if is_open { &b">"[..] } else { b"/>" });
-            tag
-        } else {
-            print_all(
-                &schema,
-                &Tree {
-                    root: rooted(&schema, Seed::default(), &[], node, data),
-                    ..Tree::default()
-                },
-            )
-        };
-        let text = String::from_utf8_lossy(&text);
-        self.ready.push_back(format!("{prefix}{}", printable_xml(&text)));
-    }
 }

@@ -6,7 +6,7 @@ use crate::shell::grammar::words::printable;
 use quorate_model::base::limits::MEMORY_OF_LISTED_ENTRY;
 use quorate_model::request::instances::{content_at, in_natural_order};
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
-use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
+use quorate_model::yang::schema::{NodeId, NodeKind, Schema, Type};
 use quorate_model::yang::tree::{ChildRef, Container, ContainerRef};
 use quorate_model::yang::types::short_values::short_value;
 use std::collections::{BTreeSet, VecDeque};
@@ -369,11 +369,17 @@ fn line(columns: &[Column], cells: impl Iterator<Item = String>) -> String {
     line.trim_end().to_owned()
 }
 
+/// Returns whether the empty value of a leaf is of the type `empty`, and not a text.
+fn has_type_empty(schema: &Schema, leaf: NodeId) -> bool {
+    schema.value_type(leaf, "").is_some_and(|id| matches!(schema.type_info(id), Type::Empty))
+}
+
 fn cell(schema: &Schema, entry: ContainerRef<'_>, path: &[NodeId]) -> String {
     let Some((&node, above)) = path.split_last() else { return String::new() };
     let parent = above.iter().try_fold(entry, |content, node| content.container(*node));
 
     let text = match parent.and_then(|parent| parent.get(node)) {
+        Some(ChildRef::Leaf("")) if !has_type_empty(schema, node) => "\"\"".to_owned(),
         Some(ChildRef::Leaf("") | ChildRef::Container(_)) => "yes".to_owned(),
         Some(ChildRef::Leaf(value)) => short_value(schema, node, value).to_owned(),
         Some(ChildRef::LeafList(values)) => first_names(

@@ -73,9 +73,7 @@ pub fn combined(
     let mut count = 0;
     for edit in edits {
         count += 1;
-        let path = edit.parent.child(edit.target.node, edit.target.selector.clone());
-
-        top.combine(schema, drafts_of(schema, edit)?, Base::Datastore).map_err(|e| e.at(path))?;
+        top.add_edit(schema, &edit, &edit.parent.0)?;
     }
 
     growth::take(count * MEMORY_OF_NODE)?;
@@ -158,9 +156,14 @@ enum Base {
     Nothing,
 }
 
-/// Returns the drafts of one edit, from the top level.
-fn drafts_of(schema: &Schema, edit: PathEdit) -> Result<EditDrafts, DataError> {
-    let PathEdit { parent, target, operation, value, insert } = edit;
+/// Returns the drafts of one edit. They begin with `steps`, which are the last ones of its parent.
+fn drafts_of(
+    schema: &Schema,
+    edit: &PathEdit,
+    steps: &[InstanceStep],
+) -> Result<EditDrafts, DataError> {
+    let PathEdit { parent, target, value, insert, .. } = edit;
+    let operation = edit.operation;
     let mut drafts = EditDrafts::default();
     let node = schema.node(target.node);
     let are_all = node.elements().is_some() && target.selector == Selector::None;
@@ -174,15 +177,15 @@ fn drafts_of(schema: &Schema, edit: PathEdit) -> Result<EditDrafts, DataError> {
     } else if value.is_none() && !are_all {
         drafts.add(schema, EditDraft::new(target.clone(), operation));
     }
-    if let Some(value) = &value {
+    if let Some(value) = value {
         drafts.add_data(schema, target.node, value.as_ref(), operation);
     }
     if insert.is_some() {
         drafts.split_list(schema, target.node);
     }
-    drafts.by_node.values_mut().for_each(|draft| draft.insert.clone_from(&insert));
+    drafts.by_node.values_mut().for_each(|draft| draft.insert.clone_from(insert));
     let above = if removes(operation) { EditOperation::None } else { EditOperation::Merge };
-    for step in parent.0.into_iter().rev() {
+    for step in steps.iter().rev().cloned() {
         let children = std::mem::take(&mut drafts);
         drafts.add(schema, EditDraft { children, ..EditDraft::new(step, above) });
     }
@@ -268,6 +271,26 @@ impl EditDraft {
 }
 
 impl EditDrafts {
+    /// Adds a later edit, whose parent is at `steps` from here. The recursion is as deep as the schema.
+    fn add_edit(
+        &mut self,
+        schema: &Schema,
+        edit: &PathEdit,
+        steps: &[InstanceStep],
+    ) -> Result<(), DataError> {
+        // An ancestor that is merged already stays as it is, so it needs no second draft.
+        if let Some((step, below)) = steps.split_first()
+            && let Some(draft) = self.by_node.get_mut(&(step.node, key_of(schema, step)))
+            && draft.operation == EditOperation::Merge
+        {
+            return draft.children.add_edit(schema, edit, below);
+        }
+
+        let path = || edit.parent.child(edit.target.node, edit.target.selector.clone());
+        let drafts = drafts_of(schema, edit, steps)?;
+        self.combine(schema, drafts, Base::Datastore).map_err(|error| error.at(path()))
+    }
+
     fn add(&mut self, schema: &Schema, draft: EditDraft) {
         self.put(draft.step.node, key_of(schema, &draft.step), draft);
     }

@@ -20,6 +20,7 @@ use tonic::Status;
 const STEPS_PER_ELEMENT: usize = 16;
 
 /// A path together with its prefix, and the schema nodes that it means.
+#[derive(Clone)]
 pub struct ResolvedPath {
     /// The origin and the target, which responses repeat.
     pub(super) prefix: Path,
@@ -141,10 +142,17 @@ impl ResolvedPath {
     /// Returns a filter that selects these instances, and perhaps the keys of some other entries.
     /// Returns `None` if the path means all data.
     pub(super) fn filter(&self, schema: &Schema) -> Option<Filter> {
+        Self::filter_for_all(schema, std::slice::from_ref(self))
+    }
+
+    /// Returns one filter for all these paths.
+    pub(super) fn filter_for_all(schema: &Schema, paths: &[Self]) -> Option<Filter> {
         let mut filter = SubtreeBuilder::new(schema);
-        for pattern in &self.patterns {
+        let patterns =
+            paths.iter().flat_map(|path| path.patterns.iter().map(|it| (it, &path.tops)));
+        for (pattern, tops) in patterns {
             if pattern.is_empty() {
-                for top in self.tops.as_ref()? {
+                for top in tops.as_ref()? {
                     filter.start(vec![*top]);
                     filter.end();
                 }

@@ -15,9 +15,15 @@ use super::values::{ALL_LEVELS, Style};
 use crate::limits::{PROVIDER_PERIOD_MS_MIN, PUSH_PERIOD_MS_MIN, SESSION_SUBSCRIPTIONS_MAX};
 use crate::push::selection::Selection;
 use quorate_model::base::steps::Steps;
+use quorate_model::request::edit::path_edit::key_of;
+use quorate_model::request::filter::Filter;
+use quorate_model::request::instances::{content_at, part_of};
 use quorate_model::request::operations::Datastore;
 use quorate_model::state::read::{DataSource, Read};
+use quorate_model::yang::build::rooted;
+use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Tree;
 use quorate_model::yang::xpath::{Origins, RetrievalMode};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -33,6 +39,14 @@ pub struct Query {
     pub(super) style: Style,
     /// Queries with the same selection and format have the same responses.
     pub format: String,
+    /// Set if `selection` also has the data of the other paths of a Get.
+    joint: Option<JointPart>,
+}
+
+/// The part of a joint selection that one path means.
+struct JointPart {
+    instance: InstancePath,
+    kind: DataType,
 }
 
 /// The first request of a Subscribe.
@@ -60,26 +74,61 @@ impl Query {
         style: Style,
         kind: DataType,
     ) -> Arc<Self> {
-        let source = if kind == DataType::Config {
-            DataSource::Configuration(Datastore::Running)
-        } else {
-            DataSource::Operational(Origins::Hidden)
-        };
-        let name = format!("{kind:?}{:?}{:?}", path.patterns, path.tops);
-        let mut selection = Selection::new(schema, source, path.filter(schema), &name);
-
-        if let Read::GetData { mode, narrowing, .. } = &mut selection.read {
-            match kind {
-                DataType::All => {}
-                // The other kinds read operational, which has the default values anyway.
-                DataType::Config => *mode = RetrievalMode::ReportAll,
-                DataType::State | DataType::Operational => narrowing.config = Some(false),
-            }
-        }
+        let name = format!("{:?}{:?}", path.patterns, path.tops);
+        let selection = selection_of(schema, kind, path.filter(schema), &name);
 
         let Path { origin, target, .. } = &path.prefix;
         let format = format!("{origin:?}{target:?}{style:?}{:?}", path.divided);
-        Arc::new(Self { selection: Arc::new(selection), path, style, format })
+        Arc::new(Self { selection, path, style, format, joint: None })
+    }
+
+    /// Returns the queries of a Get. If each path names one instance, they share one selection.
+    fn for_paths(
+        schema: &Schema,
+        paths: Vec<ResolvedPath>,
+        style: &Style,
+        kind: DataType,
+    ) -> Vec<Arc<Self>> {
+        let instance = |path: &ResolvedPath| path.only_instance().filter(|it| !it.0.is_empty());
+        let instances: Option<Vec<_>> = paths.iter().map(instance).collect();
+        let Some(instances) = instances.filter(|all| all.len() > 1) else {
+            return paths
+                .into_iter()
+                .map(|path| Self::new(schema, path, style.clone(), kind))
+                .collect();
+        };
+
+        let name = format!("{:?}", Vec::from_iter(paths.iter().map(|path| &path.text)));
+        let joint = selection_of(schema, kind, ResolvedPath::filter_for_all(schema, &paths), &name);
+        let query = |(path, instance)| Self {
+            selection: Arc::clone(&joint),
+            path,
+            style: style.clone(),
+            format: String::new(),
+            joint: Some(JointPart { instance, kind }),
+        };
+        paths.into_iter().zip(instances).map(query).map(Arc::new).collect()
+    }
+
+    /// Returns whether its selection also has the data of other paths.
+    pub fn is_joint(&self) -> bool {
+        self.joint.is_some()
+    }
+
+    /// Returns its own data among those of a joint selection, if there are any.
+    pub fn part_in(&self, schema: &Schema, selected: &Tree) -> Option<Tree> {
+        let (last, above) = self.joint.as_ref()?.instance.0.split_last()?;
+        let parent = content_at(schema, selected.root.as_ref(), above)?;
+        let part = part_of(schema, parent, last.node, key_of(schema, last).as_ref())?;
+        Some(Tree { root: rooted(schema, selected.seed, above, last.node, part), ..*selected })
+    }
+
+    /// Returns the query with a selection of only its own data.
+    pub fn alone(self: Arc<Self>, schema: &Schema) -> Arc<Self> {
+        match &self.joint {
+            Some(joint) => Self::new(schema, self.path.clone(), self.style.clone(), joint.kind),
+            None => self,
+        }
     }
 
     /// Returns its path as the client has written it.
@@ -109,12 +158,9 @@ impl Query {
         }
         check_count(request.path.len())?;
 
-        let mut queries = Vec::new();
-        for path in &request.path {
-            let path = ResolvedPath::new(schema, request.prefix.as_ref(), Some(path), steps)?;
-            queries.push(Self::new(schema, path, style.clone(), kind));
-        }
-        Ok(queries)
+        let resolve = |path| ResolvedPath::new(schema, request.prefix.as_ref(), Some(path), steps);
+        let paths = request.path.iter().map(resolve).collect::<Result<_, _>>()?;
+        Ok(Self::for_paths(schema, paths, &style, kind))
     }
 
     /// Returns the status for a Get that finds no data.
@@ -126,6 +172,31 @@ impl Query {
             Status::not_found(at_path(&self.path.text, "there are no such data"))
         }
     }
+}
+
+/// Returns the selection of this kind of data. Equal filters have equal names.
+fn selection_of(
+    schema: &Schema,
+    kind: DataType,
+    filter: Option<Filter>,
+    name: &str,
+) -> Arc<Selection> {
+    let source = if kind == DataType::Config {
+        DataSource::Configuration(Datastore::Running)
+    } else {
+        DataSource::Operational(Origins::Hidden)
+    };
+    let mut selection = Selection::new(schema, source, filter, &format!("{kind:?}{name}"));
+
+    if let Read::GetData { mode, narrowing, .. } = &mut selection.read {
+        match kind {
+            DataType::All => {}
+            // The other kinds read operational, which has the default values anyway.
+            DataType::Config => *mode = RetrievalMode::ReportAll,
+            DataType::State | DataType::Operational => narrowing.config = Some(false),
+        }
+    }
+    Arc::new(selection)
 }
 
 impl Subscriptions {

@@ -75,6 +75,7 @@ pub(super) fn unquoted(text: &str) -> Option<&str> {
 fn both_spellings(schema: &Schema, entry: &[PatternStep]) -> Option<Vec<Pattern>> {
     let (quoted, parents) = entry.split_last()?;
     let keys = schema.keys(quoted.node);
+    quoted.keys.iter().flatten().find_map(|key| unquoted(key))?;
 
     let mut plain = quoted.clone();
     for (key, value) in keys.iter().zip(&mut plain.keys) {

@@ -73,6 +73,13 @@ pub enum SetStep {
     Marks(ExportMarks),
 }
 
+impl SetStep {
+    /// Returns its edit, if it is an update or a replace of one path.
+    pub fn edit(&self) -> Option<&PathEdit> {
+        if let Self::Edit(edit) = self { Some(edit) } else { None }
+    }
+}
+
 impl SetPlan {
     /// Parses the outer structure of a request.
     pub fn parse(schema: &Schema, bytes: Bytes) -> Result<Self, Status> {

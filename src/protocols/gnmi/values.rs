@@ -239,13 +239,13 @@ impl<'a> ValueWriter<'a> {
     }
 
     fn leaf(&self, node: NodeId, text: &str, out: &mut Vec<u8>) {
-        match (self.style.encoding, self.type_of(node, text)) {
+        let is_plain_json = self.style.encoding == Encoding::Json;
+        match is_plain_json.then(|| self.type_of(node, text)).flatten() {
             // Unlike RFC 7951, plain JSON has no quotes around numbers of 64 bits.
-            (
-                Encoding::Json,
-                Some(Type::Int { .. } | Type::Uint { .. } | Type::Decimal64 { .. }),
-            ) => out.extend(text.bytes()),
-            (Encoding::Json, Some(Type::Identityref(_))) => push_string(out, self.text(node, text)),
+            Some(Type::Int { .. } | Type::Uint { .. } | Type::Decimal64 { .. }) => {
+                out.extend(text.bytes());
+            }
+            Some(Type::Identityref(_)) => push_string(out, self.text(node, text)),
             _ => push_value(out, self.schema, node, text),
         }
     }

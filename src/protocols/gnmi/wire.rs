@@ -19,8 +19,16 @@ pub(super) const PATH_ELEM_KEY: u32 = 2;
 const MAP_ENTRY_KEY: u32 = 1;
 const MAP_ENTRY_VALUE: u32 = 2;
 
+/// The number of `WireType::LengthDelimited`.
+const LENGTH_DELIMITED: u8 = 2;
+
 /// Appends the beginning of a field. The caller must append `len` bytes of content.
 pub(super) fn begin_field(number: u32, len: usize, out: &mut Vec<u8>) {
+    // The length of most fields takes one byte, and so does their key.
+    if let (Ok(number @ ..16), Ok(len @ ..128)) = (u8::try_from(number), u8::try_from(len)) {
+        return out.extend_from_slice(&[number << 3 | LENGTH_DELIMITED, len]);
+    }
+
     encode_key(number, WireType::LengthDelimited, out);
     encode_varint(u64::try_from(len).unwrap_or(u64::MAX), out);
 }

@@ -246,6 +246,12 @@ impl SharedUpdate {
         Arc::new(Self::without_encodings(data))
     }
 
+    /// Returns the same sample for one reader, with only a part of its data.
+    #[cfg(feature = "gnmi")]
+    pub(crate) fn with_data(&self, after: Tree) -> Arc<Self> {
+        Self::new(DataUpdate { after, ..DataUpdate::clone(&self.data) })
+    }
+
     /// Returns an update for all subscribers of a group.
     pub(super) fn for_group(data: DataUpdate) -> Arc<Self> {
         Arc::new(Self { is_of_group: true, ..Self::without_encodings(data) })

@@ -3,6 +3,7 @@
 
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::schema::NodeId;
+use crate::yang::tree::container::ContainerBuilder;
 use crate::yang::tree::{
     Child, ChildRef, Container, ContainerRef, EntriesBuilder, ListEntries, ListRef, Seed, Tree,
 };
@@ -45,26 +46,41 @@ impl LateDefaults {
         steps: &Steps<'_>,
     ) -> Result<Container, Stopped> {
         steps.take(1)?;
-        let mut filled = data.to_owned();
+        let mut filled_children = Vec::new();
         for (node, child) in data.iter() {
             let inner = defaults.and_then(|_| self.for_node(node));
-            match child {
-                _ if defaults.is_some() && inner.is_none() => {}
-                ChildRef::Container(data) => {
-                    filled.set(node, Child::Container(self.fill(data, inner, seed, steps)?))
-                }
+            let filled = match child {
+                _ if defaults.is_some() && inner.is_none() => continue,
+                ChildRef::Container(data) => Child::Container(self.fill(data, inner, seed, steps)?),
                 ChildRef::List(list) => {
                     let inner = if self.are_for(list) { self.for_node(node) } else { inner };
                     let mut entries = EntriesBuilder::new(list.order(), seed);
                     for (key, entry) in list.iter() {
                         entries.push(key.clone(), self.fill(entry, inner, seed, steps)?);
                     }
-                    filled.set(node, Child::List(entries.finish()));
+                    Child::List(entries.finish())
                 }
-                ChildRef::Leaf(_) | ChildRef::LeafList(_) | ChildRef::Any(_) => {}
-            }
+                ChildRef::Leaf(_) | ChildRef::LeafList(_) | ChildRef::Any(_) => continue,
+            };
+            filled_children.push((node, filled));
         }
-        Ok(defaults.into_iter().fold(filled, completed))
+
+        let defaults = defaults.unwrap_or(data);
+        if filled_children.is_empty() && defaults.iter().all(|(node, _)| data.get(node).is_some()) {
+            return Ok(data.to_owned());
+        }
+
+        // Setting the children one by one would copy the content for each.
+        let mut content = ContainerBuilder::default();
+        let mut filled_children = filled_children.into_iter().peekable();
+        each_child(data, defaults, |node, child| {
+            match (filled_children.next_if(|(filled, _)| *filled == node), child) {
+                (Some((_, filled)), _) => content.put(node, filled),
+                (None, ChildRef::Leaf(text)) => content.put_leaf(node, text),
+                (None, other) => content.put(node, other.to_owned()),
+            }
+        });
+        Ok(content.finish())
     }
 
     /// Sets the defaults for all instances of a list or container.

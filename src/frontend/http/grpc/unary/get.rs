@@ -1,12 +1,14 @@
 //! Get of gNMI. Its one response is printed while it is sent.
 
 use crate::frontend::http::grpc::GnmiCall;
+use crate::service::publisher::watch::SharedUpdate;
 use bytes::Bytes;
 use quorate_model::base::steps::Stopped;
 use quorate_protocols::gnmi::notifications::{Extent, get_response_field};
 use quorate_protocols::gnmi::query::Query;
 use quorate_protocols::gnmi::status::too_big;
 use quorate_protocols::limits::PUSH_UPDATE_BYTES_MAX;
+use std::sync::Arc;
 use tonic::Status;
 
 impl GnmiCall {
@@ -15,9 +17,22 @@ impl GnmiCall {
         // A message begins with its length, so all paths are read before anything is sent.
         let mut fields = Vec::new();
         let mut total_bytes = 0;
-        for query in self.parse(request, Query::from_get).await? {
-            self.check_quotes(query.quoted_keys(self.session.schema())).await?;
-            let sample = self.sample_to_send(&query).await?;
+        let schema = self.session.schema();
+        let queries = self.parse(request, Query::from_get).await?;
+        let joint = self.joint_sample(queries.first()).await?;
+        for query in queries {
+            self.check_quotes(query.quoted_keys(schema)).await?;
+            let part = joint
+                .as_ref()
+                .and_then(|joint| Some(joint.with_data(query.part_in(schema, &joint.data.after)?)));
+            let (query, sample) = if let Some(part) = part {
+                (query, part)
+            } else {
+                let query = query.alone(schema);
+                let sample = self.sample_to_send(&query).await?;
+                (query, sample)
+            };
+
             let notification = self.encoded(&query, &sample, Extent::Get).await?;
             if notification.is_empty() {
                 return Err(query.not_found(sample.data.is_incomplete));
@@ -39,5 +54,19 @@ impl GnmiCall {
             }
         }
         Ok(())
+    }
+
+    /// Reads the data of all paths at once, if they have a joint selection. A provider is asked for each
+    /// path instead, because it then gets the keys of the entry.
+    async fn joint_sample(
+        &self,
+        first: Option<&Arc<Query>>,
+    ) -> Result<Option<Arc<SharedUpdate>>, Status> {
+        match first {
+            Some(query) if query.is_joint() && !self.session.asks_providers(&query.selection) => {
+                self.sample_to_send(query).await.map(Some)
+            }
+            _ => Ok(None),
+        }
     }
 }

@@ -70,6 +70,38 @@ fn access_rules_apply_to_each_request_and_each_update() {
 }
 
 #[test]
+fn each_path_of_a_request_has_its_own_result_and_a_denial_counts_once() {
+    let (agent, mut client) = start();
+    assert!(set_rules(&agent, "deny * /a:ports/a:port[a:name='b']; permit * /a:ports"));
+    client.check(
+        "user ann
+        set update @a/config/mtu 100 update /box/text x update /box/small 1 => PERMISSION_DENIED /openconfig-lab:box/text:~
+        set update @c/config/mtu 200 update @a/config/mtu 100 update @c/config/mtu 300
+        get @c/config @a/config/mtu @c/name => @c/config/mtu=300 @c/config/name=c @a/config/mtu=100 @c/name=c
+        get @a/config/mtu @b/config/mtu @d => NOT_FOUND /ports/port[name=b]/config/mtu~
+        user boss
+        get /nacm/denied-data-writes @b/name => /nacm/denied-data-writes=1 @b/name=b",
+    );
+}
+
+#[test]
+fn the_state_of_a_partial_lock_names_no_hidden_entry() {
+    let (agent, mut client) = start();
+    assert!(set_rules(&agent, "deny * /a:ports/a:port[a:name='b']"));
+    let mut holder = agent.session();
+    let lock = "<partial-lock xmlns='urn:ietf:params:xml:ns:netconf:partial-lock:1.0'>\
+                <select>/ports/port</select></partial-lock>";
+    assert!(holder.request(lock).raw.contains("lock-id"));
+
+    for (user, is_named) in [("boss", true), ("ann", false)] {
+        client.check(&format!("user {user}"));
+        let locks = client.ask("get /netconf-state/datastores");
+        assert!(locks.contains("name='a'"), "{locks}");
+        assert_eq!(locks.contains("name='b'"), is_named, "{locks}");
+    }
+}
+
+#[test]
 fn a_reader_cannot_end_the_confirmed_commit_of_somebody_else() {
     let (agent, mut client) = start();
     assert!(set_rules(&agent, "permit read,exec"));

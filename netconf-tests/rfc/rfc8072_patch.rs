@@ -53,6 +53,23 @@ fn edits_are_applied_in_their_order() {
 }
 
 #[test]
+fn each_of_many_merges_has_its_own_check_and_its_own_error() {
+    check(
+        r#"
+        patch ~ merge /tax {"tax":1}; merge /item=a/price {"price":1}; merge /item=b/price {"price":2}; merge /tax {"tax":2}; merge /name {"name":"n"} => 200
+        GET ~ => 200 | {"shop:shop":{"name":"n","tax":2,"item":[{"id":"a","price":1},{"id":"b","price":2}]}}
+        rules permit read; permit * /shop:shop/shop:item
+        user ann
+        patch ~ merge /item=a/price {"price":3}; merge /tax {"tax":3}; merge /name {"name":"m"} => 403 | has "edit-id":"2"
+        patch ~ merge /item=a/price {"price":3}; merge /tax {"tax":3}; merge /tax {"tax":2} => 403 | has "edit-id":"2"
+        patch ~ merge /item=a/price {"price":3}; merge /tax {"tax":2}; merge /item=b/price {"price":4} => 200
+        GET ~/item => 200 | {"shop:item":[{"id":"a","price":3},{"id":"b","price":4}]}
+        user boss
+        GET data/ietf-netconf-acm:nacm/denied-data-writes => 200 | {"ietf-netconf-acm:denied-data-writes":2}"#,
+    );
+}
+
+#[test]
 fn a_failed_patch_changes_nothing_and_names_its_edit() {
     check(
         r#"

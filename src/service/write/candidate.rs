@@ -2,6 +2,7 @@
 
 mod copying;
 mod incoming;
+mod leaf_runs;
 mod loading;
 mod parking;
 mod rebase;
@@ -76,6 +77,15 @@ pub(crate) struct PrivateCandidate<'a> {
     scope: ViewScope,
     lifetime: Lifetime,
     unconfirmed: Option<Box<UnconfirmedChanges>>,
+    pub(super) attempt: Attempt,
+}
+
+/// Says whether the edits of a candidate are repeated if they fail.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Attempt {
+    /// They are, so a denial is neither counted nor logged yet.
+    Tentative,
+    Final,
 }
 
 /// The content of a private candidate, with the size of the edits that have led to it.
@@ -99,6 +109,7 @@ impl ClientSession {
             scope: ViewScope::default(),
             lifetime: Lifetime::Request,
             unconfirmed: None,
+            attempt: Attempt::Final,
         }
     }
 
@@ -501,9 +512,13 @@ impl PrivateCandidate<'_> {
             let result = edited(make, &before.candidate, &edit, rights.as_deref(), steps)?;
             Ok(result.map(sized))
         });
-        let result = task
-            .await
-            .map_err(|error| without_hidden_data(session.log_if_denied(&access, error), &access));
+        let result = task.await.map_err(|error| {
+            let error = match self.attempt {
+                Attempt::Tentative => error,
+                Attempt::Final => session.log_if_denied(&access, error),
+            };
+            without_hidden_data(error, &access)
+        });
 
         let share = memory::shares().candidate().max(self.rollback_bytes);
         let bytes_max = self.bytes_max.min(share);

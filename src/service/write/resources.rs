@@ -5,6 +5,7 @@ use crate::limits::PRIVATE_CANDIDATE_BYTES_MAX;
 use crate::policy::incoming::Incoming;
 use crate::service::ClientSession;
 use crate::service::authorization::access::Authorized;
+use crate::service::write::candidate::{Attempt, PrivateCandidate};
 use crate::service::write::draft::ExpectedDifference;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::write::{conflict, is_conflict};
@@ -12,22 +13,28 @@ use quorate_cluster::agent::recovery::takeover::advises_takeover;
 use quorate_model::base::ids::Digest;
 use quorate_model::base::limits::FOOTPRINT_ROOTS_MAX;
 use quorate_model::base::memory::compact::Compact;
+use quorate_model::base::steps::Steps;
 use quorate_model::base::time::EventTime;
 use quorate_model::datastore::conditions::digest_at;
-use quorate_model::datastore::edit::{Edit, EditOperation};
+use quorate_model::datastore::edit::{DefaultOperation, Edit, EditOperation};
 use quorate_model::datastore::partial_locks::exists;
 use quorate_model::request::access::BASE_MODULE;
 use quorate_model::request::app_tag::AppTag;
+use quorate_model::request::edit::leaf_runs::run_length;
 use quorate_model::request::edit::path_edit::in_sequence;
 use quorate_model::request::error::{ErrorTag, RequestError};
 use quorate_model::request::etags::check_contents;
 use quorate_model::request::export_mark::ExportMarks;
+use quorate_model::request::filter::demand::Demand;
+use quorate_model::request::filter::excerpt::Excerpt;
 use quorate_model::request::operations::{
     Commit, Datastore, Request, RevisionName, TestOption, Transaction, ViewScope,
 };
 use quorate_model::state::input::invalid_value;
 use quorate_model::state::view::View;
+use quorate_model::yang::error::DataError;
 use quorate_model::yang::path::InstancePath;
+use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::KeyPath;
 use ring::hmac;
 use std::borrow::Cow;
@@ -91,6 +98,10 @@ impl<E: Into<NotAccepted>> From<E> for EditRefusal {
 }
 
 impl EditRefusal {
+    fn at(index: usize, error: RequestError) -> Self {
+        Self { edit_index: Some(index), errors: vec![error] }
+    }
+
     fn is_conflict(&self) -> bool {
         self.errors.iter().any(is_conflict)
     }
@@ -114,7 +125,8 @@ impl ClientSession {
         path: KeyPath,
     ) -> Result<ResourceVersion, RequestError> {
         let whole = view.datastore(datastore).cloned().unwrap_or_default();
-        let tree = self.readable(access, datastore, whole).await?;
+        let excerpt = |_: &Steps<'_>| Some(Excerpt::new(Demand::for_subtree(&path)));
+        let tree = self.readable_excerpt(access, datastore, whole, excerpt).await?;
 
         // Running has its digests, and another tree may have none yet.
         let is_short = match tree.content_at(&path.0) {
@@ -203,9 +215,12 @@ impl ClientSession {
             } else {
                 Cow::Owned(std::mem::take(&mut edit.edits))
             };
+            // The client may know more than this member, so a first failure is not final.
+            let is_tentative = attempts.is_first() && may_repeat;
+            let attempt = if is_tentative { Attempt::Tentative } else { Attempt::Final };
             let mut conditional = options.clone();
             let prepared = match self.add_conditions(&access, &view, edit, &mut conditional).await {
-                Ok(()) => self.request_for_edits(edit, edits, &mut conditional).await,
+                Ok(()) => self.request_for_edits(edit, edits, &mut conditional, attempt).await,
                 Err(refusal) => Err(refusal),
             };
 
@@ -214,8 +229,7 @@ impl ClientSession {
                     let request = Incoming::new(request, edit.marks.clone());
                     self.request(request, conditional).await.map_err(EditRefusal::from)
                 }
-                // The client may know more than this member.
-                Err(_) if attempts.is_first() && may_repeat => continue,
+                Err(_) if is_tentative => continue,
                 Err(refusal) if options.transaction.is_none() => {
                     if let Some(error) = refusal.errors.first() {
                         self.log_failure(
@@ -305,6 +319,7 @@ impl ClientSession {
         edit: &ResourceEdit,
         edits: Cow<'_, [Compact<Edit>]>,
         options: &mut RequestOptions,
+        attempt: Attempt,
     ) -> Result<Request, EditRefusal> {
         let Some(transaction) = &edit.transaction else {
             let combined = self.combine_edits(edits.into_owned()).await?;
@@ -316,25 +331,29 @@ impl ClientSession {
         };
 
         let mut candidate = self.candidate(PRIVATE_CANDIDATE_BYTES_MAX).in_view(&options.scope);
+        candidate.attempt = attempt;
         let mut depends_on_data = false;
-        for (index, next) in edits.iter().enumerate() {
-            let next = next.get();
-            let removed = removed_path(&next);
-            depends_on_data |= next.depends_on_data();
-
-            match (candidate.edit(Incoming::new(next, edit.marks.clone())).await, removed) {
-                (Ok(()), _) => {}
-                // The resource must exist, but a node without a parent is removed already.
-                (Err(error), Some(path)) if is_missing_below(&error, &edit.resource) => {
-                    candidate.touch(path);
-                }
-                (Err(error), _) => {
-                    return Err(EditRefusal { edit_index: Some(index), errors: vec![error] });
+        let mut start = 0;
+        while let Some(rest @ [_, ..]) = edits.get(start..) {
+            let run = self.leaf_run(rest);
+            let positions = start..start + run.len().max(1);
+            start = positions.end;
+            if run.len() > 1 && edit.marks == ExportMarks::NONE {
+                let is_made = candidate.try_run(|schema, _| one_edit(schema, run).ok()).await;
+                if is_made.map_err(|error| EditRefusal::at(positions.start, error))? {
+                    continue;
                 }
             }
 
-            // Short edits never wait, so many of them would keep other tasks from this thread.
-            tokio::task::consume_budget().await;
+            for (index, next) in positions.zip(rest) {
+                let next = next.get();
+                depends_on_data |= next.depends_on_data();
+                let result = make_edit(&mut candidate, edit, next).await;
+                result.map_err(|error| EditRefusal::at(index, error))?;
+
+                // Short edits never wait, so many of them would keep other tasks from this thread.
+                tokio::task::consume_budget().await;
+            }
         }
 
         // Equal changes are no conflict for a commit, but only one client can create an entry.
@@ -344,22 +363,27 @@ impl ClientSession {
         Ok(candidate.request_for(transaction.clone()).await?)
     }
 
+    /// Returns the first small edits, as far as they can be made as one.
+    fn leaf_run(&self, edits: &[Compact<Edit>]) -> Vec<Edit> {
+        let mut run = Vec::new();
+        let leafs = edits.iter().map(|edit| {
+            // A large edit is not worth a copy.
+            matches!(edit, Compact::Encoded(_)).then(|| run.push(edit.get()))?;
+            run.last()?.merged_leaf(self.schema())
+        });
+        let length = run_length(self.schema(), leafs);
+        run.truncate(length);
+        run
+    }
+
     /// Returns one edit with the effect of all these, in their order.
     async fn combine_edits(&self, mut edits: Vec<Compact<Edit>>) -> Result<Edit, RequestError> {
-        let mut combined = edits.pop().map(Compact::into_inner).unwrap_or_default();
-        if edits.is_empty() {
-            return Ok(combined);
+        if edits.len() <= 1 {
+            return Ok(edits.pop().map(Compact::into_inner).unwrap_or_default());
         }
 
         let schema = Arc::clone(self.schema());
-        let last = std::mem::take(&mut combined.nodes);
-        let combine = move || {
-            let earlier = edits.into_iter().flat_map(|edit| edit.into_inner().nodes);
-            in_sequence(&schema, earlier.chain(last), EditOperation::Merge)
-        };
-
-        combined.nodes = self.work(combine).await?;
-        Ok(combined)
+        Ok(self.work(move || one_edit(&schema, edits.into_iter().map(Compact::into_inner))).await?)
     }
 
     /// Returns the digests that the subtrees of `base` had at its revision, if they still have
@@ -402,6 +426,34 @@ impl ClientSession {
 /// Returns a commit without parameters.
 pub(crate) fn plain_commit() -> Transaction {
     Transaction { commit: Some(Commit::default()), ..Transaction::default() }
+}
+
+/// Makes one of the edits of `request` in its candidate.
+async fn make_edit(
+    candidate: &mut PrivateCandidate<'_>,
+    request: &ResourceEdit,
+    edit: Edit,
+) -> Result<(), RequestError> {
+    let removed = removed_path(&edit);
+    match (candidate.edit(Incoming::new(edit, request.marks.clone())).await, removed) {
+        // The resource must exist, but a node without a parent is removed already.
+        (Err(error), Some(path)) if is_missing_below(&error, &request.resource) => {
+            candidate.touch(path);
+            Ok(())
+        }
+        (result, _) => result,
+    }
+}
+
+/// Returns one edit with the effect of all these. They have the same default operation.
+fn one_edit(schema: &Schema, edits: impl IntoIterator<Item = Edit>) -> Result<Edit, DataError> {
+    let mut default_operation = DefaultOperation::default();
+    let nodes = edits.into_iter().flat_map(|edit| {
+        default_operation = edit.default_operation;
+        edit.nodes
+    });
+    let nodes = in_sequence(schema, nodes, EditOperation::Merge)?;
+    Ok(Edit { default_operation, nodes })
 }
 
 /// Returns the target of an edit of one path, if its operation is `remove`.

@@ -14,6 +14,8 @@ use crate::service::write::resources::for_writer;
 use bytes::Bytes;
 use prost::Message;
 use quorate_model::base::limits::SHORT_MESSAGE_BYTES;
+use quorate_model::request::edit::editing::edit_of;
+use quorate_model::request::edit::leaf_runs::run_length;
 use quorate_model::request::error::{ErrorTag, RequestError};
 use quorate_model::request::operations::{Commit, Request, Transaction};
 use quorate_protocols::gnmi::capabilities::capabilities;
@@ -180,6 +182,28 @@ impl GnmiCall {
     }
 
     async fn change(
+        &self,
+        candidate: &mut PrivateCandidate<'_>,
+        steps: Vec<SetStep>,
+    ) -> Result<(), RequestError> {
+        let schema = self.session.schema();
+        let mut steps = steps.into_iter();
+        while !steps.as_slice().is_empty() {
+            let leafs = steps.as_slice().iter().map(|step| step.edit()?.merged_leaf(schema));
+            let length = run_length(schema, leafs);
+            let run = Vec::from_iter(steps.by_ref().take(length));
+            if length > 1 {
+                let edits = run.iter().filter_map(SetStep::edit).cloned().collect();
+                if candidate.try_run(|schema, tree| edit_of(schema, tree, edits).ok()).await? {
+                    continue;
+                }
+            }
+            self.change_singly(candidate, run).await?;
+        }
+        Ok(())
+    }
+
+    async fn change_singly(
         &self,
         candidate: &mut PrivateCandidate<'_>,
         steps: Vec<SetStep>,

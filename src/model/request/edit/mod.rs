@@ -3,6 +3,7 @@
 pub mod changes;
 pub mod draft;
 pub mod editing;
+pub mod leaf_runs;
 pub mod member_changes;
 pub mod path_edit;
 pub mod undone_commit;

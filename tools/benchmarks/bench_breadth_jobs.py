@@ -284,7 +284,9 @@ class Jobs:
             target = "<target><running/></target>"
             self.root.request(f"<edit-config>{target}<config>{rules}</config></edit-config>")
 
-        return Job("routes: the first read of one", True, self.read_entry(ROUTES).ways, change_rules)
+        return Job(
+            "routes: the first read of one", True, self.read_entry(ROUTES).ways, change_rules
+        )
 
     def roll_back(self) -> Job:
         ways: dict[str, Way] = {"CLI": lambda: self.configure("rollback 1")}

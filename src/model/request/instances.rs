@@ -14,15 +14,13 @@ pub struct DataInstance {
     pub node: NodeId,
     /// An entry of a list is a container here, and one of a leaf-list is a leaf.
     pub data: Child,
-    /// For an entry: whether it is the first one, and whether it is the last one.
-    pub ends: Option<(bool, bool)>,
-    /// True if another node follows in the parent.
-    pub has_sibling: bool,
+    /// True for an entry of a list or leaf-list.
+    pub is_entry: bool,
 }
 
 /// The instances of the children of one container.
 pub struct Instances {
-    pub children: VecDeque<(NodeId, Child)>,
+    children: VecDeque<(NodeId, Child)>,
     /// The last entry of the first child that was returned.
     after: Option<Key>,
 }
@@ -41,7 +39,7 @@ impl Iterator for Instances {
 
     fn next(&mut self) -> Option<DataInstance> {
         let (node, child) = self.children.front()?;
-        let (node, has_sibling, after) = (*node, self.children.len() > 1, self.after.take());
+        let (node, after) = (*node, self.after.take());
         let (data, entry) = match child {
             Child::List(list) => {
                 let mut rest =
@@ -57,12 +55,12 @@ impl Iterator for Instances {
             }
             Child::Leaf(_) | Child::Container(_) | Child::Any(_) => (child.clone(), None),
         };
-        let ends = entry.map(|(_, is_last)| (after.is_none(), is_last));
+        let is_entry = entry.is_some();
         self.after = entry.filter(|(_, is_last)| !is_last).map(|(key, _)| key.clone());
         if self.after.is_none() {
             self.children.pop_front();
         }
-        Some(DataInstance { node, data, ends, has_sibling })
+        Some(DataInstance { node, data, is_entry })
     }
 }
 

@@ -199,13 +199,13 @@ impl OneSided<'_> {
 }
 
 /// Returns an instance as the only one of its node.
-fn alone(schema: &Schema, DataInstance { node, data, ends, .. }: DataInstance) -> Option<Child> {
+fn alone(schema: &Schema, DataInstance { node, data, is_entry }: DataInstance) -> Option<Child> {
     let mut part = None;
-    match (data, ends) {
-        (Child::Container(entry), Some(_)) => {
+    match (data, is_entry) {
+        (Child::Container(entry), true) => {
             add_entry(schema, Seed::default(), node, &mut part, entry).ok()?
         }
-        (Child::Leaf(value), Some(_)) => {
+        (Child::Leaf(value), true) => {
             add_value(schema, Seed::default(), node, &mut part, value).ok()?
         }
         (whole, _) => part = Some(whole),
